@@ -13,10 +13,10 @@ use waymark_node_storage::pieces::Pieces;
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::batch::header::{CONTROL, HEADER_LEN, LENGTH_EXCLUDES, TRANSACTIONAL, field};
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::TopicPartition;
 
 use super::BrokerCore;
 use super::logs::{Batches, Isolation, ReadAt, Watermarks};
+use super::partition_log::{PartitionLog, Patience};
 use super::refusal::unread;
 
 /// Bytes of one step through hidden batches.
@@ -36,11 +36,11 @@ impl AbortedIndex {
     /// Collects them from the state and from pages. The range must lie below the last stable
     /// offset.
     pub(super) async fn of(
-        shard: &Shard,
-        at: TopicPartition,
+        log: &mut PartitionLog<'_>,
         range: Range<i64>,
     ) -> Result<Self, StoreError> {
-        let known = shard.read(|state| {
+        let at = log.at;
+        let known = log.shard.read(|state| {
             let view = state.partition(at)?;
             let aborted = view.transactions.map(|it| it.aborted_in(&range));
             Some((view.log_start, view.next_offset, aborted.unwrap_or_default()))
@@ -53,7 +53,10 @@ impl AbortedIndex {
         for page in pages.into_iter().filter(|_| !mutants::planted!("page-ignored")) {
             mark!("aborted-page-read");
             let offset = page.marker_offset;
-            let read = shard.store().read(at, offset, offset + 1, 1).await?;
+            if mutants::planted!("cold-page-skipped") && log.is_offloaded(offset) {
+                continue;
+            }
+            let read = log.read(offset, offset + 1, 1).await?;
             let listed = marker::page_of(&read.bytes).ok_or_else(|| StoreError::Damaged {
                 path: format!("partition {at}"),
                 offset: offset.unsigned_abs(),
@@ -136,6 +139,7 @@ impl BrokerCore {
         shard: &Shard,
         at: &ReadAt,
         marks: Watermarks,
+        patience: Patience,
     ) -> Result<Option<Batches>, StoreError> {
         let end = marks.end_for(at.view.isolation);
         // `None` if the partition has no transactions.
@@ -145,10 +149,10 @@ impl BrokerCore {
                 Some(view.compaction.map_or(0, |it| it.revision))
             })
         };
-        let _turn = self.reads.acquire().await;
+        let mut log = self.log(shard, at.at, patience);
         loop {
             let before = revision();
-            let stored = shard.store().read_pieces(at.at, at.offset, end, at.max_bytes).await?;
+            let stored = log.read_pieces(at.offset, end, at.max_bytes).await?;
             if stored.bytes.is_empty() {
                 return Ok(None);
             }
@@ -158,9 +162,7 @@ impl BrokerCore {
             let aborted = match at.view.isolation {
                 _ if before.is_none() => return Ok(Some(read)),
                 Isolation::Uncommitted => Ok(AbortedIndex::default()),
-                Isolation::Committed => {
-                    AbortedIndex::of(shard, at.at, at.offset..next_offset).await
-                }
+                Isolation::Committed => AbortedIndex::of(&mut log, at.offset..next_offset).await,
             };
             // Compaction removes aborted batches together with their markers and their entries in
             // the index. A read across a swap could have the first without the others.
@@ -168,6 +170,23 @@ impl BrokerCore {
                 apply_view(&mut read, &aborted?, at.view.is_raw);
                 return Ok(Some(read));
             }
+        }
+    }
+
+    /// Like [`Self::read_stored`], for a fetch: it gets nothing at once if the cache lacks its
+    /// records, and waits for them beside its other partitions.
+    pub(super) async fn fetch_stored(
+        &self,
+        shard: &Shard,
+        at: &ReadAt,
+        marks: Watermarks,
+    ) -> Result<Option<Batches>, StoreError> {
+        match self.read_stored(shard, at, marks, Patience::None).await {
+            Err(StoreError::Loading(download)) => {
+                let marks = Watermarks { download: Some(download), ..marks };
+                Ok(Some(Batches { is_blocked: true, ..nothing_at(at, marks) }))
+            }
+            read => read,
         }
     }
 
@@ -195,7 +214,8 @@ impl BrokerCore {
         let up_to =
             Watermarks { high_watermark: at.offset, last_stable_offset: at.offset, ..marks };
         while scan.offset < at.offset {
-            match self.read_stored(shard, &scan, up_to).await.map_err(|error| unread(&error))? {
+            let read = self.read_stored(shard, &scan, up_to, Patience::Short).await;
+            match read.map_err(|error| unread(&error))? {
                 Some(read) if read.bytes.is_empty() => scan.offset = read.next_offset,
                 Some(_) => return Err(diverged),
                 None => break,

@@ -98,6 +98,6 @@ impl Broker {
         if at.offset >= marks.end_for(at.view.isolation) {
             return Some(Ok(nothing_at(at, marks)));
         }
-        core.read_stored(&shard, at, marks).await.ok()?.map(Ok)
+        core.fetch_stored(&shard, at, marks).await.ok()?.map(Ok)
     }
 }

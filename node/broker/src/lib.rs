@@ -13,6 +13,7 @@
 //! | `batcher`, `window` | coalescing a shard's batches into entries; how many are in flight |
 //! | `records` | appending and reading |
 //! | `read_position` | checking a reader's position against the log |
+//! | `partition_log` | reads across segments and bundles |
 //! | `committed_reads` | what a reader gets of open and aborted transactions |
 //! | `transactions` | coordinating transactions, and writing in them |
 //! | `follower_reads`, `follower_leases` | reads in the reader's rack, and how stale they may be |
@@ -26,6 +27,7 @@
 //! | `balance` | where replicas and leaders belong as nodes join and leave |
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
+//! | `tiering` | uploads to the bucket, the claim on it, and sweeps |
 //! | `mirror` | topics that copy those of another cluster |
 //! | `schemas` | the schema registry, and topics that demand known schemas |
 //! | `backup` | serving checkpoints to a backup |
@@ -62,6 +64,7 @@ mod mirror;
 mod offsets;
 mod old_timestamps;
 pub mod other_nodes;
+mod partition_log;
 mod producer_ids;
 mod producer_limit;
 mod read_barrier;
@@ -77,6 +80,7 @@ mod sequence_starts;
 pub mod share;
 mod startup;
 mod stats;
+mod tiering;
 mod time_limits;
 mod topics;
 mod transactions;
@@ -182,6 +186,7 @@ struct BrokerCore {
     follower_leases: follower_leases::FollowerLeases,
     holds: RetentionHolds,
     erasures: compaction::Erasures,
+    bucket_status: Mutex<tiering::BucketStatus>,
     transaction_ages: transactions::Ages,
     registry: schemas::RegistryWork,
     shares: share::ShareWork,
@@ -227,6 +232,7 @@ impl Broker {
             follower_leases: Mutex::default(),
             holds: RetentionHolds::default(),
             erasures: compaction::Erasures::default(),
+            bucket_status: Mutex::default(),
             transaction_ages: transactions::Ages::default(),
             registry: schemas::RegistryWork::default(),
             shares: share::ShareWork::default(),
@@ -259,6 +265,7 @@ impl Broker {
             Box::pin(transactions::run(&self.core)),
             Box::pin(schemas::confirm_unknown_ids(&self.core)),
             Box::pin(share::run(self)),
+            Box::pin(tiering::run(&self.core)),
         );
     }
 }

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use waymark_node_base::mutants;
 use waymark_node_state::transactions::TransactionalWrite;
 use waymark_node_state::{PartitionView, Receipt, SequenceRule};
+use waymark_node_storage::bundles::DownloadId;
 use waymark_node_storage::pieces::Pieces;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{NodeId, TopicPartition};
@@ -110,6 +111,8 @@ pub struct Watermarks {
     pub last_stable_offset: i64,
     /// The partition's leader epoch.
     pub leader_epoch: i32,
+    /// The download that a read of offloaded records waits for.
+    pub download: Option<DownloadId>,
 }
 
 impl Watermarks {
@@ -130,6 +133,7 @@ impl From<PartitionView<'_>> for Watermarks {
             high_watermark: view.next_offset,
             last_stable_offset: view.last_stable_offset,
             leader_epoch: view.leader_epoch,
+            download: None,
         }
     }
 }
@@ -163,7 +167,7 @@ pub struct Batches {
     /// For a raw reader of committed records: the producer id of each aborted transaction in
     /// `bytes`, with the offset of its first batch there.
     pub aborted: Vec<(i64, i64)>,
-    /// Whether the reader has to wait at `next_offset` until a transaction ends.
+    /// Whether the reader has to wait at `next_offset` until a transaction or a download ends.
     pub is_blocked: bool,
 }
 
@@ -172,6 +176,13 @@ impl Batches {
     #[must_use]
     pub fn is_at_end(&self) -> bool {
         self.is_blocked || self.next_offset >= self.marks.high_watermark
+    }
+
+    /// Returns whether the records at `next_offset` are on their way from the bucket. The reader is
+    /// not at the end of the log then.
+    #[must_use]
+    pub fn is_loading(&self) -> bool {
+        self.marks.download.is_some()
     }
 }
 
@@ -204,7 +215,8 @@ pub trait RecordLogs: Send + Sync + Debug + 'static {
     async fn read(&self, at: ReadAt) -> Result<Batches, Failure>;
 
     /// Resolves once the high watermark or the last stable offset is above `seen`, the partition's
-    /// leader has changed, or this node may no longer serve it.
+    /// leader has changed, or this node may no longer serve it. If `seen` names a download,
+    /// resolves at its end instead.
     fn changed(&self, at: TopicPartition, seen: Watermarks) -> BoxFuture<'static, ()>;
 
     /// Allocates a producer id that was never issued before.

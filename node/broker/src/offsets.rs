@@ -6,7 +6,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::time::{Instant, sleep};
 use waymark_node_base::mutants;
-use waymark_node_consensus::Shard;
 use waymark_node_state::command::{CommitOffsets, LogStartRise};
 use waymark_node_state::groups::Actor;
 use waymark_node_state::{Command, CommittedOffset, Feature, Reply, ShardState};
@@ -21,6 +20,7 @@ use super::admin::{
 };
 use super::groups::CommitAttempt;
 use super::logs::{Isolation, Watermarks};
+use super::partition_log::{PartitionLog, Patience};
 use super::read_token::ReadToken;
 use super::refusal::{failure, not_open, refused, unexpected, unproposed, unread};
 use super::routing::moved_coordinator;
@@ -52,9 +52,11 @@ impl OffsetAdmin for Broker {
             let view = state.partition(at)?;
             let is_whole = view.log_start == 0 && view.compaction.is_none();
             let oldest = view.transactions.and_then(|it| it.open().next());
-            Some((Watermarks::from(view), view.max_timestamp, is_whole, oldest.map(|it| it.1)))
+            let local_start = view.settings.tiering.map(|_| view.local_start);
+            let oldest = oldest.map(|(_, producer)| producer);
+            Some((Watermarks::from(view), view.max_timestamp, is_whole, oldest, local_start))
         });
-        let (marks, newest, is_whole, oldest_open) = view.ok_or_else(not_open)?;
+        let (marks, newest, is_whole, oldest_open, local_start) = view.ok_or_else(not_open)?;
         let (start, end) = (marks.log_start, marks.end_for(isolation));
         self.core.check_epoch(leader_epoch, marks.leader_epoch)?;
         let found = |offset| FoundOffset {
@@ -63,25 +65,32 @@ impl OffsetAdmin for Broker {
             ..FoundOffset::default()
         };
         let blocking_producer = oldest_open.filter(|_| end < marks.high_watermark);
+        let log = &mut self.core.log(&shard, at, Patience::Long);
         match offset_spec {
             OffsetSpec::Earliest => Ok(found(start)),
             OffsetSpec::Latest => Ok(FoundOffset { blocking_producer, ..found(end) }),
-            OffsetSpec::AtTime(time) => first_at(&shard, at, time, start, end).await,
+            OffsetSpec::EarliestLocal => Ok(found(local_start.unwrap_or(start))),
+            OffsetSpec::EarliestPendingUpload => Ok(local_start.map(found).unwrap_or_default()),
+            OffsetSpec::LatestTiered => {
+                let last = local_start.filter(|local| *local > start).map(|local| local - 1);
+                Ok(last.map(found).unwrap_or_default())
+            }
+            OffsetSpec::AtTime(time) => first_at(log, time, start, end).await,
             OffsetSpec::MaxTimestamp if start == end => Ok(FoundOffset::default()),
             OffsetSpec::MaxTimestamp => {
-                let record = first_at(&shard, at, newest, start, end).await?;
+                let record = first_at(log, newest, start, end).await?;
                 if record.offset.is_some() || (is_whole && blocking_producer.is_none()) {
                     return Ok(record);
                 }
                 // The state's maximum includes deleted records.
-                let newest = max_timestamp(&shard, at, start, end).await?;
-                first_at(&shard, at, newest, start, end).await
+                let newest = max_timestamp(log, start, end).await?;
+                first_at(log, newest, start, end).await
             }
         }
     }
 
     async fn append_time(&self, at: TopicPartition, offset: i64) -> Result<Option<i64>, Failure> {
-        match self.core.serving_known(at).await?.store().append_time(at, offset).await {
+        match self.core.serving_known(at).await?.append_time(at, offset).await {
             Err(StoreError::OutOfRange { .. }) => Ok(None),
             time_ms => time_ms.map_err(|error| unread(&error)),
         }
@@ -241,8 +250,7 @@ fn group_commit(at: TopicPartition, stored: Option<&CommittedOffset>) -> GroupCo
 
 /// Finds the first undeleted record, in offset order, with a timestamp of at least `time_ms`.
 async fn first_at(
-    shard: &Shard,
-    at: TopicPartition,
+    log: &mut PartitionLog<'_>,
     time_ms: i64,
     start: i64,
     end: i64,
@@ -250,7 +258,7 @@ async fn first_at(
     let ends_below_start = mutants::planted!("time-found-below-start");
     let mut from = if ends_below_start { 0 } else { start };
     loop {
-        let batch = shard.store().batch_at_time(at, time_ms, from, end).await;
+        let batch = log.batch_at_time(time_ms, from, end).await;
         let batch = batch.map_err(|error| unread(&error))?;
         let Some(batch) = batch else { return Ok(FoundOffset::default()) };
         let stored = ReceivedBatch::split_from(&mut batch.clone(), false);
@@ -276,18 +284,13 @@ async fn first_at(
 
 /// Returns the largest timestamp in `start..end`, which must not be empty. Scans only the segments
 /// that lie partly outside the range.
-async fn max_timestamp(
-    shard: &Shard,
-    at: TopicPartition,
-    start: i64,
-    end: i64,
-) -> Result<i64, Failure> {
+async fn max_timestamp(log: &mut PartitionLog<'_>, start: i64, end: i64) -> Result<i64, Failure> {
     // The header of the first batch may cover deleted records.
-    let first = shard.store().read(at, start, end, 1).await.map_err(|error| unread(&error))?;
+    let first = log.read(start, end, 1).await.map_err(|error| unread(&error))?;
     let records = batch::decode(first.bytes).map_err(|_| undecodable())?;
     let kept = records.into_iter().filter(|record| record.offset >= start);
     let mut newest = kept.map(|record| record.timestamp_ms).max().unwrap_or(i64::MIN);
-    for segment in shard.store().segments(at) {
+    for segment in log.shard.segments(log.at) {
         let mut from = segment.base_offset.max(first.next_offset);
         let to = segment.next_offset.min(end);
         if from < to && (from, to) == (segment.base_offset, segment.next_offset) {
@@ -295,7 +298,7 @@ async fn max_timestamp(
             continue;
         }
         while from < to {
-            let read = shard.store().read(at, from, to, SCAN_BYTES).await;
+            let read = log.read(from, to, SCAN_BYTES).await;
             let mut read = read.map_err(|error| unread(&error))?;
             // Compaction may have left no record in the rest of the segment.
             from = if read.bytes.is_empty() { to } else { read.next_offset };

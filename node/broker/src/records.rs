@@ -138,7 +138,7 @@ impl Broker {
             let nothing = Batches { preferred_replica, ..nothing_at(at, marks) };
             return Ok(self.with_uncommitted(shard.id(), at.at, nothing));
         }
-        match core.read_stored(&shard, at, marks).await {
+        match core.fetch_stored(&shard, at, marks).await {
             // Compaction has removed what was the last record when the read began.
             Ok(None) if self.marks(at.at) != Some(marks) => Box::pin(self.read_here(at)).await,
             Ok(read) => {
@@ -158,6 +158,11 @@ impl Broker {
                 } else {
                     unread(&error)
                 })
+            }
+            Err(error @ StoreError::Bucket(_)) => {
+                // A later leader may have replaced the bundle, and swept it.
+                core.confirm_leader(&shard).await?;
+                Err(unread(&error))
             }
             Err(error) => Err(unread(&error)),
         }
@@ -291,6 +296,10 @@ impl RecordLogs for Broker {
     fn changed(&self, at: TopicPartition, seen: Watermarks) -> BoxFuture<'static, ()> {
         let broker = self.clone();
         async move {
+            if let Some((download, store)) = seen.download.zip(broker.core.consensus.bundles()) {
+                let _waiting = FetchWait::begin(&broker.core);
+                return store.until_ended(download).await;
+            }
             let Ok(shard) = broker.core.shard_of(at) else { return };
             let waiter = broker.core.notifier.wait(shard, at);
             let mut waiting = None;

@@ -14,6 +14,7 @@ use waymark_node_base::mutants;
 use waymark_node_consensus::{PeerInfo, Shard};
 use waymark_node_state::command::LogStartRise;
 use waymark_node_state::share::ShareKey;
+use waymark_node_state::tiering::RemoteLog;
 use waymark_node_state::{Command, PartitionSettings, PartitionView, ShardState, majority};
 use waymark_node_storage::shard_store::SegmentInfo;
 use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
@@ -78,7 +79,7 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
     });
     let (mut items, mut early) = (Vec::new(), BTreeSet::new());
     for (at, log, settings) in partitions {
-        let mut segments = shard.store().segments(at);
+        let mut segments = dated_by_bundles(shard, at);
         let horizon = horizon(&settings, clock);
         if let Some(horizon) = horizon {
             date(shard, at, log.start, &mut segments, horizon).await;
@@ -118,10 +119,23 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
     }
 }
 
+/// Returns the segments of both tiers. A bundle has its date in place of its largest timestamp.
+fn dated_by_bundles(shard: &Shard, at: TopicPartition) -> Vec<SegmentInfo> {
+    let of_view = |view: PartitionView<'_>| {
+        let mut segments = shard.segments_in(at, &view);
+        let bundles = view.remote.into_iter().flat_map(RemoteLog::bundles);
+        for (segment, bundle) in segments.iter_mut().zip(bundles) {
+            segment.max_timestamp = bundle.date_ms;
+        }
+        segments
+    };
+    shard.read(|state| state.partition(at).map(of_view)).unwrap_or_default()
+}
+
 /// Replaces a segment's timestamp with its last append time if none of its batches has a timestamp.
 /// Does the same for the newest segment if its records have expired, so that fresh writes are kept
 /// for a while. Skips the lookups after the first segment that is retained.
-async fn date(
+pub(super) async fn date(
     shard: &Shard,
     at: TopicPartition,
     log_start: i64,
@@ -138,9 +152,7 @@ async fn date(
             segment.max_timestamp = match stays {
                 true => i64::MAX,
                 // Keep a segment that is unreadable now; the next check retries.
-                false => {
-                    shard.store().append_time(at, last).await.ok().flatten().unwrap_or(i64::MAX)
-                }
+                false => shard.append_time(at, last).await.ok().flatten().unwrap_or(i64::MAX),
             };
         }
         stays |= segment.max_timestamp >= horizon;
@@ -161,12 +173,12 @@ async fn was_appended_lately(
     if last.is_none_or(|last| last.max_timestamp >= horizon) {
         return false;
     }
-    let appended = shard.store().append_time(at, new_start - 1).await;
+    let appended = shard.append_time(at, new_start - 1).await;
     appended.ok().flatten().is_some_and(|time| time >= horizon)
 }
 
 /// Returns the timestamp before which records have expired.
-fn horizon(settings: &PartitionSettings, clock: Option<i64>) -> Option<i64> {
+pub(super) fn horizon(settings: &PartitionSettings, clock: Option<i64>) -> Option<i64> {
     settings.retention_ms.zip(clock).map(|(keep, now)| now.saturating_sub(keep))
 }
 
@@ -223,7 +235,7 @@ pub(super) fn unheld(due: &[&SegmentInfo], floor: i64, limit: Option<i64>) -> us
 
 /// Returns the expired prefix of the segments. A segment has expired if it is too old or, as in
 /// Kafka, if the segments after it still reach the size limit.
-fn due<'a, 'b>(
+pub(super) fn due<'a, 'b>(
     held: &'b [&'a SegmentInfo],
     settings: &PartitionSettings,
     clock: Option<i64>,
@@ -271,6 +283,7 @@ mod tests {
             log_append_time: false,
             hold_groups: vec!["g".to_owned()],
             compaction: None,
+            tiering: None,
             hold_max_bytes: None,
             role: waymark_node_state::PartitionRole::Writable,
             version: 1,

@@ -1,10 +1,11 @@
-//! A node's interfaces to the outside world: wall clock, randomness, threads, disk, tables and peer
-//! connections. The simulation substitutes its own implementations, so the same product code runs
-//! in both. Never decides anything.
+//! A node's interfaces to the outside world: wall clock, randomness, threads, disk, tables, bucket
+//! and peer connections. The simulation substitutes its own implementations, so the same product
+//! code runs in both. Never decides anything.
 
 use std::sync::Arc;
 
 pub use waymark_node_base::compute::Compute;
+use waymark_node_storage::bucket::Bucket;
 use waymark_node_storage::disk::Disk;
 use waymark_node_storage::tables::TableEngine;
 pub use waymark_proto::environment::{Clock, Random, SystemClock};
@@ -25,4 +26,6 @@ pub struct Env {
     pub tables: Arc<dyn TableEngine>,
     /// The connector for reaching other nodes.
     pub dial: Arc<dyn Dial>,
+    /// The object storage of `bucket.url`, if the node has one.
+    pub bucket: Option<Arc<dyn Bucket>>,
 }

@@ -25,6 +25,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_node_state::Command;
 use waymark_node_state::transactions::TransactionalId;
+use waymark_node_storage::bundles::BundleStore;
 use waymark_proto::ids::{ClusterId, NodeId, ShardId};
 
 mod bootstrap;
@@ -44,11 +45,12 @@ pub use bootstrap::placement::{is_same_rack, spread_pool};
 pub use bootstrap::upgrade::{Program, Programs, UpgradeError};
 use bootstrap::{catalog_bootstrap, discovery, disk_check, formation, join};
 pub use network::{
-    CatchUpProgress, CompactionStatus, DiskSpace, DiskSpaceOptions, EraseRequest, ErasedShard,
-    FROM_HEADER, HealthIssue, HeartbeatInfo, LedShard, MOST_POSITIONS, MOST_SHARE_STATUSES,
-    NetworkOptions, NodeInfo, NodeReport, Note, OffsetStatus, PartitionStatus, PeerError,
-    RemovalForecast, ReplicaStatus, ReplicaStatusRequest, ReplicaUsage, ShareCounts, ShareStatus,
-    SpaceLevel, StatusRequest,
+    BucketFault, BucketProbe, BucketReport, BucketStep, CatchUpProgress, CompactionStatus,
+    DiskSpace, DiskSpaceOptions, EraseRequest, ErasedShard, FROM_HEADER, HealthIssue,
+    HeartbeatInfo, LedShard, MOST_POSITIONS, MOST_SHARE_STATUSES, NetworkOptions, NodeInfo,
+    NodeReport, Note, OffsetStatus, PartitionStatus, PeerError, RemovalForecast, ReplicaStatus,
+    ReplicaStatusRequest, ReplicaUsage, ShareCounts, ShareStatus, SpaceLevel, StatusRequest,
+    TierStatus,
 };
 use node::context::NodeContext;
 pub use node::context::{Consensus, ConsensusParts};
@@ -143,6 +145,18 @@ impl Consensus {
     #[must_use]
     pub fn shard(&self, shard: ShardId) -> Option<Shard> {
         self.context.replicas.get(shard)
+    }
+
+    /// Returns this node's access to the bucket, if it has one.
+    #[must_use]
+    pub fn bundles(&self) -> Option<&BundleStore> {
+        self.context.bundles.as_ref()
+    }
+
+    /// Returns the section `[bucket]`.
+    #[must_use]
+    pub fn bucket_settings(&self) -> &waymark_node_config::BucketSection {
+        &self.context.options.bucket
     }
 
     /// Returns all replicas on this node, sorted by shard.

@@ -21,6 +21,7 @@ mod denial;
 mod guard;
 mod guarded_admin;
 mod guarded_backup;
+mod guarded_bucket;
 mod guarded_groups;
 mod guarded_logs;
 mod guarded_metrics;

@@ -26,6 +26,8 @@ pub struct ErasureProgress {
     pub tombstone: Option<i64>,
     /// What it waits for; `None` once the log has no value of the key.
     pub pending: Option<String>,
+    /// The backups in the bucket that still have replaced bundles of the partition.
+    pub backups: Vec<String>,
 }
 
 /// The two steps of an erasure. Each may outlast a call, and goes on when the call is repeated.

@@ -2,6 +2,7 @@
 //! Every call works on any node unless it says otherwise. Never names a generated type.
 
 mod backup;
+mod bucket;
 mod config_changes;
 mod erasure;
 mod metrics;
@@ -29,6 +30,10 @@ use waymark_proto::failure::Failure;
 use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 
 pub use self::backup::{BackupAdmin, CheckpointRange, HeldCheckpoint, SegmentKey};
+pub use self::bucket::{
+    BucketAdmin, BucketBackup, BucketCheck, BucketFault, BucketProbe, BucketReport, BucketStep,
+    TierStatus,
+};
 pub use self::config_changes::stage_config;
 pub use self::metrics::{Metric, MetricAdmin, MetricQuery, MetricSubject, NodeHistory};
 pub use self::mirror::{

@@ -23,6 +23,12 @@ pub enum OffsetSpec {
     AtTime(i64),
     /// The record with the largest timestamp.
     MaxTimestamp,
+    /// The first offset on the disks.
+    EarliestLocal,
+    /// The last offset in the bucket, if there is one.
+    LatestTiered,
+    /// The first offset that a tiered topic has yet to upload.
+    EarliestPendingUpload,
 }
 
 /// The result of an offset lookup.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::{
-    BackupAdmin, ClusterAdmin, ErasureAdmin, MetricAdmin, MirrorAdmin, NodeAdmin, OffsetAdmin,
-    TopicAdmin, TransactionAdmin,
+    BackupAdmin, BucketAdmin, ClusterAdmin, ErasureAdmin, MetricAdmin, MirrorAdmin, NodeAdmin,
+    OffsetAdmin, TopicAdmin, TransactionAdmin,
 };
 
 /// All operations needed by the topic, offset, cluster and compaction services.
@@ -14,6 +14,7 @@ pub trait Admin:
     + ClusterAdmin
     + ErasureAdmin
     + BackupAdmin
+    + BucketAdmin
     + NodeAdmin
     + MirrorAdmin
     + MetricAdmin
@@ -27,6 +28,7 @@ impl<
         + ClusterAdmin
         + ErasureAdmin
         + BackupAdmin
+        + BucketAdmin
         + NodeAdmin
         + MirrorAdmin
         + MetricAdmin

@@ -21,7 +21,9 @@
 //! | `upgrade` | features that wait for the end of an upgrade |
 //! | `verify` | comparing the records of replicas (S21) |
 //! | `verify_state` | comparing their state other than records |
+//! | `bucket_check` | trying the bucket from every node |
 
+mod bucket_check;
 mod clocks;
 mod health;
 mod leaders;

@@ -30,6 +30,8 @@ pub struct LedPartition {
     pub compaction: Option<CompactionStatus>,
     /// `None` if the partition is no mirror.
     pub mirror: Option<MirrorLag>,
+    /// The bytes that are local and that are offloaded; `None` if the topic is not tiered.
+    pub tier_bytes: Option<(u64, u64)>,
 }
 
 /// A partition with a local replica.
@@ -131,6 +133,7 @@ fn count(
                     in_sync,
                     compaction: shard.compaction_status(*at),
                     mirror: shard.read(|state| MirrorLag::of(state, *at, now_ms)),
+                    tier_bytes: shard.tier_bytes(*at),
                 }),
             });
         }

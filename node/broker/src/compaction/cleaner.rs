@@ -6,6 +6,7 @@ use waymark_node_base::mutants;
 use waymark_node_consensus::PeerInfo;
 use waymark_node_state::compaction::{CompactionStep, FinishedPass};
 use waymark_node_state::majority;
+use waymark_node_storage::bundles::PartitionTurn;
 use waymark_node_storage::sort::Scratch;
 
 use super::pass::{Pass, PassError};
@@ -15,7 +16,16 @@ use super::scan::{Removals, find_removals};
 
 impl Pass<'_> {
     pub(super) fn log(&self) -> Result<CompactedLog, PassError> {
-        CompactedLog::of(self.shard, self.at).ok_or(PassError::Interrupted)
+        let log = CompactedLog::of(self.shard, self.at, self.core.consensus.bucket_settings());
+        log.ok_or(PassError::Interrupted)
+    }
+
+    /// Keeps uploads away from a tiered partition, because each would outdate the pass.
+    pub(super) async fn turn(&self) -> Result<Option<PartitionTurn>, PassError> {
+        if self.log()?.bundle_limits.is_none() || self.core.consensus.bundles().is_none() {
+            return Ok(None);
+        }
+        self.core.turn_of(self.at).await.map(Some).ok_or(PassError::Interrupted)
     }
 
     /// Returns the majority's clock (S18).
@@ -41,7 +51,7 @@ impl Pass<'_> {
 
     /// Returns how long ago an offset was appended, in ms; 0 at the end of the partition.
     async fn age_ms(&self, offset: i64) -> Result<i64, PassError> {
-        let appended = self.shard.store().append_time(self.at, offset).await?;
+        let appended = self.shard.append_time(self.at, offset).await?;
         let now_ms = self.now_ms()?;
         Ok(appended.map_or(0, |appended| now_ms.saturating_sub(appended)))
     }
@@ -82,7 +92,12 @@ impl Pass<'_> {
         let is_due = log.is_too_dirty()
             || log.has_tombstones_due(self.now_ms()?)
             || (clean_to < log.end() && self.is_overdue(&log, clean_to).await?);
-        if is_due { self.run(&log).await } else { Ok(()) }
+        if !is_due {
+            return Ok(());
+        }
+        let turn = self.turn().await?;
+        let log = if turn.is_some() { self.cleanable().await?.0 } else { log };
+        self.run(&log).await
     }
 
     /// Runs a pass over all segments of `log`.

@@ -8,8 +8,10 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
+use waymark_node_base::mutants;
 use waymark_node_state::SequenceRule;
 use waymark_node_state::compaction::CompactionStep;
+use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::batch::header::TRANSACTIONAL;
 use waymark_proto::batch::{Compression, PlainRecord, UnpackedBatch, encode};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -22,6 +24,7 @@ use crate::admin::{ErasureProgress, KeyErasure};
 use crate::logs::{Append, RecordLogs};
 use crate::refusal::failure;
 use crate::retention::PROPOSAL_TIME;
+use crate::tiering::sweep_after_erasure;
 
 /// The most erasures that a node remembers, finished or not.
 const MOST_ERASURES: usize = 64;
@@ -47,7 +50,7 @@ impl Erasures {
         let ended = timeout_at(deadline, outcome.wait_for(Option::is_some)).await;
         let Some(progress) = ended.ok().and_then(|ended| ended.ok()?.clone()) else {
             let pending = Some("its leader is still compacting".to_owned());
-            return Ok(ErasureProgress { tombstone: None, pending });
+            return Ok(ErasureProgress { pending, ..ErasureProgress::default() });
         };
         self.queue.lock().retain(|(known, _)| *known != erasure);
         Ok(progress)
@@ -87,7 +90,7 @@ pub(super) async fn run_waiting(broker: &Broker) {
         progress.pending = match broker.core.serving_partition(erasure.at) {
             Ok(shard) => {
                 let mut pass = Pass::new(&broker.core, &shard, erasure.at);
-                let attempt = erase(broker, &mut pass, &erasure.key, &mut progress.tombstone).await;
+                let attempt = erase(broker, &mut pass, &erasure.key, &mut progress).await;
                 attempt.unwrap_or_else(|error| Some(error.to_string()))
             }
             Err(failure) => Some(failure.to_string()),
@@ -128,7 +131,7 @@ impl Found {
 async fn find(pass: &Pass<'_>, log: &CompactedLog, key: &Bytes) -> Result<Found, PassError> {
     let mut found = Found::default();
     for segment in &log.segments {
-        let mut scan = pass.shard.store().scan(log.key_of(segment)).await?;
+        let mut scan = pass.scan(log, segment).await?;
         loop {
             let (chunk, key) = (pass.chunk(&mut scan).await?, key.clone());
             if chunk.is_empty() {
@@ -140,8 +143,31 @@ async fn find(pass: &Pass<'_>, log: &CompactedLog, key: &Bytes) -> Result<Found,
     Ok(found)
 }
 
-/// Returns what keeps a value of the key in the log, if anything does.
+/// Returns what keeps a value of the key in the log or in the bucket, if anything does.
 async fn erase(
+    broker: &Broker,
+    pass: &mut Pass<'_>,
+    key: &Bytes,
+    progress: &mut ErasureProgress,
+) -> Result<Option<String>, PassError> {
+    let turn = pass.turn().await?;
+    let pending = erase_from_log(broker, pass, key, &mut progress.tombstone).await?;
+    let is_tiered = pass.log()?.bundle_limits.is_some();
+    if pending.is_some() || !is_tiered || mutants::planted!("erase-skips-sweep") {
+        return Ok(pending);
+    }
+    // Even if the log had no value: an expired bundle or an abandoned upload may have one.
+    pass.core.bucket().map_err(StoreError::from)?;
+    let turn = turn.ok_or(PassError::Interrupted)?;
+    match Box::pin(sweep_after_erasure(pass.core, pass.shard, pass.at, &turn)).await {
+        Ok(backups) => progress.backups = backups,
+        Err(error) => return Ok(Some(format!("the bucket is not swept yet: {error}"))),
+    }
+    Ok(None)
+}
+
+/// Returns what keeps a value of the key in the log, if anything does.
+async fn erase_from_log(
     broker: &Broker,
     pass: &mut Pass<'_>,
     key: &Bytes,

@@ -6,7 +6,8 @@
 //! | `plan` | when a pass is due, where it ends, which segments it joins |
 //! | `pass` | reading in chunks, and proposing at a pace |
 //! | `scan` | which records go |
-//! | `rewrite` | the batches that stay, and the swap |
+//! | `rewrite` | the batches that stay |
+//! | `target` | the segment or the bundle that they go to, and the swap |
 //! | `cleaner` | the steps of a pass, in their order |
 //! | `erase` | removing all values of one key from a log |
 //! | `background` | the node's task, and its reports of failed passes |
@@ -20,6 +21,7 @@ mod pass;
 mod plan;
 mod rewrite;
 mod scan;
+mod target;
 
 pub(crate) use background::run;
 pub(crate) use erase::Erasures;

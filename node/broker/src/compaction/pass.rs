@@ -6,13 +6,15 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use waymark_node_base::mutants;
 use waymark_node_consensus::{DiskFull, ProposeError, Shard};
-use waymark_node_state::compaction::{CompactionEntry, CompactionStep};
+use waymark_node_state::compaction::{CompactionEntry, CompactionStep, RewrittenBatch};
 use waymark_node_state::{Command, Refusal, Reply};
-use waymark_node_storage::shard_store::{SegmentScan, StoreError};
+use waymark_node_storage::bundles::BundleScan;
+use waymark_node_storage::shard_store::{SegmentInfo, SegmentScan, StoreError};
 use waymark_proto::batch::BadBatch;
 use waymark_proto::batch::header::ReceivedBatch;
 use waymark_proto::ids::TopicPartition;
 
+use super::plan::CompactedLog;
 use crate::BrokerCore;
 use crate::retention::PROPOSAL_TIME;
 
@@ -38,12 +40,30 @@ pub(super) enum PassError {
     DiskFull(#[from] DiskFull),
     #[error("the batch at offset {0} cannot be rewritten: {1}")]
     Batch(i64, BadBatch),
+    #[error("its offloaded records cannot be compacted now: {0}")]
+    NoBucket(String),
     #[error("the shard refuses an entry: {0}")]
     Refused(String),
 }
 
 /// A stored batch with the time of its first append, Unix ms.
 pub(super) type DatedBatch = (ReceivedBatch, i64);
+
+/// The batches of a segment or a bundle.
+#[derive(Debug)]
+pub(super) enum Scan {
+    Segment(SegmentScan),
+    Bundle(Box<BundleScan>),
+}
+
+impl Scan {
+    async fn next_batch(&mut self) -> Result<Option<RewrittenBatch>, StoreError> {
+        match self {
+            Self::Segment(scan) => scan.next_batch().await,
+            Self::Bundle(scan) => Ok(scan.next_batch().await?),
+        }
+    }
+}
 
 /// The leader's work on one partition.
 #[derive(Debug)]
@@ -62,8 +82,28 @@ impl<'a> Pass<'a> {
         Self { core, shard, at, next_entry: Instant::now(), served: shard.store().served_bytes() }
     }
 
+    /// Begins to read a segment of `log`. A failed read ends the pass, so that no tombstone expires
+    /// while an older value is unseen (G9).
+    pub(super) async fn scan(
+        &self,
+        log: &CompactedLog,
+        segment: &SegmentInfo,
+    ) -> Result<Scan, PassError> {
+        if !log.is_bundle(segment) {
+            return Ok(Scan::Segment(self.shard.store().scan(log.key_of(segment)).await?));
+        }
+        // Otherwise an outage would hold up the passes of all other partitions.
+        self.core.check_may_upload(self.shard).map_err(PassError::NoBucket)?;
+        let bundle = self.shard.bundle_holding(self.at, segment.base_offset).filter(|bundle| {
+            (bundle.generation, bundle.next_offset) == (segment.generation, segment.next_offset)
+        });
+        let bundle = bundle.ok_or(PassError::Interrupted)?;
+        let (store, folder) = self.core.folder_of(self.at).map_err(StoreError::from)?;
+        Ok(Scan::Bundle(Box::new(store.scan(folder, bundle).await.map_err(StoreError::from)?)))
+    }
+
     /// Returns the next batches of a segment, or none at its end.
-    pub(super) async fn chunk(&self, scan: &mut SegmentScan) -> Result<Vec<DatedBatch>, PassError> {
+    pub(super) async fn chunk(&self, scan: &mut Scan) -> Result<Vec<DatedBatch>, PassError> {
         if !self.shard.leadership().ready {
             return Err(PassError::Interrupted);
         }
@@ -112,7 +152,10 @@ impl<'a> Pass<'a> {
 
     /// Proposes a step, and returns the index of its entry.
     pub(super) async fn propose(&self, step: CompactionStep) -> Result<u64, PassError> {
-        let command = Command::Compaction(CompactionEntry { at: self.at, step });
+        self.propose_command(Command::Compaction(CompactionEntry { at: self.at, step })).await
+    }
+
+    pub(super) async fn propose_command(&self, command: Command) -> Result<u64, PassError> {
         match self.shard.propose(command, Instant::now() + PROPOSAL_TIME).await {
             Ok(committed) => match committed.reply {
                 Reply::Refused(Refusal::Outdated | Refusal::NoPartition(_)) => {

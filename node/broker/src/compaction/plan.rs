@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use waymark_node_base::mutants;
+use waymark_node_config::BucketSection;
 use waymark_node_consensus::Shard;
 use waymark_node_state::compaction::{Compaction, CompactionSettings};
 use waymark_node_state::{PartitionSettings, PartitionView};
@@ -10,6 +11,7 @@ use waymark_node_storage::shard_store::{SegmentInfo, SegmentKey};
 use waymark_proto::ids::TopicPartition;
 
 use crate::retention::unheld;
+use crate::tiering::BundleLimits;
 
 /// A compacted partition at one entry of its shard's log.
 #[derive(Debug, Clone)]
@@ -23,7 +25,10 @@ pub(super) struct CompactedLog {
     pub(super) sealed_end: i64,
     pub(super) hold_floor: Option<i64>,
     pub(super) last_stable_offset: i64,
-    /// Those that end above the log start, oldest first.
+    pub(super) local_start: i64,
+    /// `None` unless the topic is or was tiered.
+    pub(super) bundle_limits: Option<BundleLimits>,
+    /// Those that end above the log start, oldest first. Bundles count as segments.
     pub(super) segments: Vec<SegmentInfo>,
 }
 
@@ -45,18 +50,23 @@ pub(super) struct Tally {
 
 impl CompactedLog {
     /// Returns `None` unless the partition is open and compacted.
-    pub(super) fn of(shard: &Shard, at: TopicPartition) -> Option<Self> {
-        // Apply changes the segments under the state's lock.
-        shard.read(|state| Self::new(at, state.partition(at)?, shard.store().segments(at)))
+    pub(super) fn of(shard: &Shard, at: TopicPartition, bucket: &BucketSection) -> Option<Self> {
+        shard.read(|state| {
+            let view = state.partition(at)?;
+            Self::new(at, view, shard.segments_in(at, &view), bucket)
+        })
     }
 
     fn new(
         at: TopicPartition,
         view: PartitionView<'_>,
         mut segments: Vec<SegmentInfo>,
+        bucket: &BucketSection,
     ) -> Option<Self> {
         let PartitionView { log_start, next_offset, sealed_end, hold_floor, .. } = view;
-        segments.retain(|segment| segment.next_offset > log_start);
+        let from =
+            if mutants::planted!("pass-skips-bundles") { view.local_start } else { log_start };
+        segments.retain(|segment| segment.next_offset > from);
         let (policy, compaction) = (view.settings.compaction?, view.compaction?.clone());
         let settings = view.settings.clone();
         Some(Self {
@@ -69,12 +79,18 @@ impl CompactedLog {
             sealed_end,
             hold_floor,
             last_stable_offset: view.last_stable_offset,
+            local_start: view.local_start,
+            bundle_limits: view.remote.map(|_| BundleLimits::of(view.settings, bucket)),
             segments,
         })
     }
 
     pub(super) fn key_of(&self, segment: &SegmentInfo) -> SegmentKey {
         SegmentKey { at: self.at, base: segment.base_offset, generation: segment.generation }
+    }
+
+    pub(super) fn is_bundle(&self, segment: &SegmentInfo) -> bool {
+        segment.next_offset <= self.local_start
     }
 
     pub(super) fn is_dirty(&self, segment: &SegmentInfo) -> bool {
@@ -168,8 +184,15 @@ impl CompactedLog {
     /// Retention removes whole segments by their newest record, so it limits their span too.
     fn may_join(&self, first: usize, last: usize, bytes: u64) -> bool {
         let span = self.segments[last].max_timestamp.abs_diff(self.segments[first].max_timestamp);
-        bytes <= self.settings.segment_bytes.unsigned_abs()
-            && (!self.policy.deletes || span < self.settings.segment_ms.unsigned_abs())
+        let (most_bytes, most_ms) = match self.bundle_limits {
+            Some(limits) if self.is_bundle(&self.segments[last]) => (limits.bytes, limits.span_ms),
+            _ if self.is_bundle(&self.segments[first]) => return false,
+            _ => (
+                self.settings.segment_bytes.unsigned_abs(),
+                self.settings.segment_ms.unsigned_abs(),
+            ),
+        };
+        bytes <= most_bytes && (!self.policy.deletes || span < most_ms)
     }
 }
 
@@ -203,6 +226,8 @@ mod tests {
             sealed_end: end,
             last_stable_offset: end,
             hold_floor: None,
+            local_start: 0,
+            bundle_limits: None,
             segments,
         }
     }
@@ -224,6 +249,13 @@ mod tests {
         assert_eq!(rewrites(&[80, 5, 5], &[0, 0, 0]), [(1, 3)]);
         assert_eq!(rewrites(&[80, 5], &[0, 1]), [(1, 2)]);
         assert_eq!(rewrites(&[100, 100], &[0, 0]), []);
+    }
+
+    #[test]
+    fn bundles_are_joined_by_their_own_limit_and_never_with_segments() {
+        let mut log = CompactedLog { local_start: 30, ..log(&[90, 90, 1, 1, 1]) };
+        log.bundle_limits = Some(BundleLimits::of(&log.settings, &BucketSection::default()));
+        assert_eq!(log.rewrites(&[Tally { records: 10, removed: 1 }; 5]), [0..3, 3..5]);
     }
 
     #[test]

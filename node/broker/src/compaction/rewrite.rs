@@ -1,10 +1,10 @@
-//! Sends the surviving batches of a run of segments through the log, and swaps them in. Fillers
-//! cover the removed offsets, so that every stored batch begins where the one before it ends.
+//! Replaces a run of segments or bundles with its surviving batches. Fillers cover the removed
+//! offsets, so that every stored batch begins where the one before it ends.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use waymark_node_state::compaction::{CompactionStep, RewrittenBatch};
+use waymark_node_state::compaction::RewrittenBatch;
 use waymark_node_storage::shard_store::SegmentInfo;
 use waymark_node_storage::sort::Sorted;
 use waymark_proto::batch::header::ReceivedBatch;
@@ -12,6 +12,7 @@ use waymark_proto::batch::{UnpackedBatch, filler};
 
 use super::pass::{DatedBatch, Pass, PassError};
 use super::plan::CompactedLog;
+use super::target::RewriteTarget;
 
 /// The most bytes of batches in an entry, unless one batch has more. Producers' entries wait behind
 /// it, so it is small.
@@ -39,10 +40,10 @@ pub(super) async fn rewrite(
 ) -> Result<(), PassError> {
     let (Some(first), Some(last)) = (run.first(), run.last()) else { return Ok(()) };
     let (base, next) = (first.base_offset, last.next_offset);
-    let most: u64 = run.iter().map(|segment| segment.bytes).sum();
-    let most = most.min(log.settings.segment_bytes.unsigned_abs());
-    pass.core.consensus.check_room_for_segment(pass.shard, most)?;
-    let generation = pass.propose(CompactionStep::BeginRewrite { revision, base, next }).await?;
+    let mut target = match log.is_bundle(first) {
+        true => RewriteTarget::begin_bundle(pass, base..next)?,
+        false => RewriteTarget::begin_segment(pass, log, run, revision).await?,
+    };
     let entry_bytes = pass.core.options.settings.entry_bytes.in_memory().min(ENTRY_BYTES);
     let mut survivors = Survivors {
         batches: VecDeque::new(),
@@ -52,22 +53,21 @@ pub(super) async fn rewrite(
         entry_bytes,
     };
     for segment in run {
-        let mut scan = pass.shard.store().scan(log.key_of(segment)).await?;
+        let mut scan = pass.scan(log, segment).await?;
         loop {
             let chunk = pass.chunk(&mut scan).await?;
             let Some((last, _)) = chunk.last() else { break };
             let offsets = take_through(removed, last.last_offset()).await?;
             let filter = move || survivors.add(chunk, &offsets).map(|()| survivors);
             survivors = pass.compute(filter).await?;
-            survivors.propose(pass, generation, entry_bytes).await?;
+            survivors.send(pass, &mut target, entry_bytes).await?;
         }
     }
     // Retention and lag date a segment by its last append, even if no record of it is left.
-    survivors.append_time_ms = pass.shard.store().append_time(log.at, next - 1).await?.unwrap_or(0);
+    survivors.append_time_ms = pass.shard.append_time(log.at, next - 1).await?.unwrap_or(0);
     survivors.fill_to(next);
-    survivors.propose(pass, generation, 1).await?;
-    pass.yield_to_others(0).await?;
-    pass.propose(CompactionStep::SwapSegments { generation }).await.map(drop)
+    survivors.send(pass, &mut target, 1).await?;
+    target.finish(pass, revision).await
 }
 
 /// Takes the offsets up to and including `last`.
@@ -124,11 +124,11 @@ impl Survivors {
         self.batches.push_back(RewrittenBatch { append_time_ms: self.append_time_ms, batch });
     }
 
-    /// Proposes entries, one at a time, until fewer than `least` bytes are left.
-    async fn propose(
+    /// Sends batches, an entry's worth at a time, until fewer than `least` bytes are left.
+    async fn send(
         &mut self,
         pass: &mut Pass<'_>,
-        generation: u64,
+        target: &mut RewriteTarget,
         least: usize,
     ) -> Result<(), PassError> {
         while self.bytes >= least {
@@ -140,8 +140,7 @@ impl Survivors {
                 batches.extend(self.batches.pop_front());
             }
             self.bytes -= bytes;
-            pass.yield_to_others(bytes).await?;
-            pass.propose(CompactionStep::RewriteBatches { generation, batches }).await?;
+            target.write(pass, batches, bytes).await?;
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use waymark_proto::batch::header::{ReceivedBatch, TRANSACTIONAL};
 use super::pass::{Pass, PassError};
 use super::plan::{CompactedLog, Tally};
 use crate::committed_reads::AbortedIndex;
+use crate::partition_log::Patience;
 
 /// Records with longer keys stay, so that a merge needs little memory for each run.
 pub(super) const LONGEST_KEY: usize = 1 << 20;
@@ -62,14 +63,15 @@ pub(super) async fn find_removals(
     let mut keys = Sorter::new(scratch.clone(), half);
     let mut verdicts = Verdicts::new(log, Sorter::new(scratch.clone(), half), now_ms);
     for segment in &log.segments {
-        let mut scan = pass.shard.store().scan(log.key_of(segment)).await?;
+        let mut scan = pass.scan(log, segment).await?;
         let mut batches = VecDeque::new();
         loop {
             if batches.is_empty() {
                 batches.extend(pass.chunk(&mut scan).await?.into_iter().map(|(batch, _)| batch));
                 if let Some((first, last)) = batches.front().zip(batches.back()) {
                     let offsets = first.base_offset.max(log.log_start)..last.last_offset() + 1;
-                    verdicts.aborted = AbortedIndex::of(pass.shard, log.at, offsets).await?;
+                    let mut pages = pass.core.log(pass.shard, log.at, Patience::Long);
+                    verdicts.aborted = AbortedIndex::of(&mut pages, offsets).await?;
                 }
             }
             if batches.is_empty() {

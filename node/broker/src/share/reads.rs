@@ -14,6 +14,7 @@ use super::leader::ShareLeader;
 use crate::BrokerCore;
 use crate::committed_reads::batches_of;
 use crate::logs::{Batches, Isolation, ReadAt, ReadView, Watermarks};
+use crate::partition_log::Patience;
 use crate::refusal::{not_open, unread};
 
 /// The bytes of a read whose batches stay on the node.
@@ -79,11 +80,11 @@ impl ShareRead {
             view,
         };
         let up_to = Watermarks { high_watermark: end, last_stable_offset: end, ..whole_log };
-        let mut read = core.read_stored(&leader.shard, &from, up_to).await;
+        let mut read = core.read_stored(&leader.shard, &from, up_to, Patience::Short).await;
         if matches!(read, Ok(None)) {
             // Compaction may have removed millions of offsets, so find the end of the gap.
             from.max_bytes = 1;
-            read = core.read_stored(&leader.shard, &from, whole_log).await;
+            read = core.read_stored(&leader.shard, &from, whole_log, Patience::Short).await;
         }
         let log_start = marks()?.log_start;
         match read {

@@ -38,7 +38,7 @@ async fn compacted(more: &[(&str, &str)]) -> BrokerFixture {
 }
 
 /// Builds a batch from words like `a=1`, and `a` for a tombstone. Each record is a ms older.
-fn keyed(words: &str, producer: Option<ProducerStamp>) -> Bytes {
+pub(super) fn keyed(words: &str, producer: Option<ProducerStamp>) -> Bytes {
     let record = |(age, word): (i64, &str)| {
         let (key, value) = word.split_once('=').map_or((word, None), |(key, it)| (key, Some(it)));
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
@@ -50,7 +50,7 @@ fn keyed(words: &str, producer: Option<ProducerStamp>) -> Bytes {
 }
 
 impl BrokerFixture {
-    async fn write(&self, partition: i32, words: &str) {
+    pub(super) async fn write(&self, partition: i32, words: &str) {
         self.append(to(partition, keyed(words, None))).await.unwrap();
     }
 

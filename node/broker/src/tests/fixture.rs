@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use waymark_node_base::compute::Compute;
 use waymark_node_config::{
-    BrokerSection, ClusterSection, CompactionSection, JournalSection, Size, StoreSection,
+    BrokerSection, BucketSection, ClusterSection, CompactionSection, JournalSection, Size,
+    StoreSection,
 };
 use waymark_node_consensus::env::{Clock, Env, Random};
 use waymark_node_consensus::{Consensus, ConsensusOptions, ConsensusParts, NodeInfo, Shard};
@@ -23,6 +24,7 @@ use waymark_proto::batch::{Compression, PlainRecord, ProducerStamp, encode};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 use waymark_proto::transport::{Connecting, Dial};
+use waymark_sim_disk::MemoryBucket;
 
 use super::disk::MemoryDisk;
 use crate::admin::{ConfigOperation, NamedTopic, NewTopic, OffsetAdmin, TopicAdmin};
@@ -40,6 +42,23 @@ fn cluster() -> ClusterSection {
         replication: 1,
         partitions: 4,
         ..ClusterSection::default()
+    }
+}
+
+fn store_settings() -> StoreSection {
+    StoreSection {
+        segment_write_bytes: Size::kib(64),
+        segment_write_after: Duration::from_millis(200),
+        segment_sync_bytes: Size::mib(1),
+        refer_bytes: Size(0),
+        min_free_bytes: Size(0),
+        reclaim_interval: Duration::from_secs(300),
+        pending_bytes: Size::mib(4),
+        open_files: 16,
+        index_interval_bytes: Size(4096),
+        scrub_bytes_per_second: Size(0),
+        scrub_interval: Duration::from_secs(1),
+        ..StoreSection::default()
     }
 }
 
@@ -100,6 +119,9 @@ pub(crate) fn limits_with(settings: BrokerSection) -> BrokerOptions {
     }
 }
 
+/// A bucket, and the settings of its node.
+pub(crate) type TestBucket = (Arc<MemoryBucket>, BucketSection);
+
 /// A running node.
 #[derive(Debug)]
 pub(crate) struct BrokerFixture {
@@ -109,6 +131,7 @@ pub(crate) struct BrokerFixture {
     pub(crate) consensus: Consensus,
     pub(crate) journal: Journal,
     pub(crate) store: Store,
+    bucket: Option<TestBucket>,
     _upkeep: AbortOnDropHandle<()>,
 }
 
@@ -182,12 +205,12 @@ pub(crate) fn outside() -> Committer {
 
 /// A stopped node that can be restarted.
 #[derive(Debug)]
-pub(crate) struct Down(Arc<MemoryDisk>);
+pub(crate) struct Down(Arc<MemoryDisk>, Option<TestBucket>);
 
 impl Down {
     /// Restarts the node without waiting until it serves.
     pub(crate) async fn start(self) -> BrokerFixture {
-        BrokerFixture::open(self.0, limits()).await
+        BrokerFixture::open(self.0, limits(), self.1).await
     }
 }
 
@@ -198,7 +221,15 @@ impl BrokerFixture {
     }
 
     pub(crate) async fn with(limits: BrokerOptions, configs: &[(&str, &str)]) -> Self {
-        let fixture = Self::open(Arc::new(MemoryDisk::new()), limits).await;
+        Self::with_bucket(limits, configs, None).await
+    }
+
+    pub(crate) async fn with_bucket(
+        limits: BrokerOptions,
+        configs: &[(&str, &str)],
+        bucket: Option<TestBucket>,
+    ) -> Self {
+        let fixture = Self::open(Arc::new(MemoryDisk::new()), limits, bucket).await;
         let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let topic = NewTopic {
             name: "orders".to_owned(),
@@ -217,9 +248,14 @@ impl BrokerFixture {
         fixture
     }
 
-    async fn open(disk: Arc<MemoryDisk>, limits: BrokerOptions) -> Self {
+    async fn open(
+        disk: Arc<MemoryDisk>,
+        limits: BrokerOptions,
+        bucket: Option<TestBucket>,
+    ) -> Self {
         let clock = Arc::new(Hands(AtomicI64::new(NOON)));
         let env = Env {
+            bucket: bucket.clone().map(|(objects, _)| objects as _),
             compute: Compute::Inline,
             clock: Arc::clone(&clock) as _,
             random: Arc::new(Random::seeded(1)),
@@ -232,22 +268,9 @@ impl BrokerFixture {
             ..JournalSection::default()
         });
         let journal = Journal::open(Arc::clone(&env.disk), options).await.expect("a journal");
-        let options = StoreSection {
-            segment_write_bytes: Size::kib(64),
-            segment_write_after: Duration::from_millis(200),
-            segment_sync_bytes: Size::mib(1),
-            refer_bytes: Size(0),
-            min_free_bytes: Size(0),
-            reclaim_interval: Duration::from_secs(300),
-            pending_bytes: Size::mib(4),
-            open_files: 16,
-            index_interval_bytes: Size(4096),
-            scrub_bytes_per_second: Size(0),
-            scrub_interval: Duration::from_secs(1),
-            ..StoreSection::default()
-        };
         let tables = Arc::clone(&env.tables);
-        let store = Store::open(Arc::clone(&env.disk), tables, options).await.expect("a store");
+        let store =
+            Store::open(Arc::clone(&env.disk), tables, store_settings()).await.expect("a store");
         let notifier = Arc::new(ChangeNotifier::default());
         let parts = ConsensusParts {
             env: env.clone(),
@@ -263,13 +286,14 @@ impl BrokerFixture {
             peer_address: "n1:2".to_owned(),
             ..NodeInfo::default()
         }];
-        let options = ConsensusOptions { cluster: cluster(), ..ConsensusOptions::default() };
+        let mut options = ConsensusOptions { cluster: cluster(), ..ConsensusOptions::default() };
+        options.bucket = bucket.clone().map(|(_, settings)| settings).unwrap_or_default();
         let consensus = Consensus::start(node, nodes, options, parts).await;
         let consensus = consensus.expect("a node");
         let broker = Broker::new(node, consensus.clone(), env, notifier, limits);
         let running = broker.clone();
         let upkeep = AbortOnDropHandle::new(tokio::spawn(async move { running.run().await }));
-        Self { broker, disk, clock, consensus, journal, store, _upkeep: upkeep }
+        Self { broker, disk, clock, consensus, journal, store, bucket, _upkeep: upkeep }
     }
 
     /// Restarts the node on the same disk, which begins a new leadership.
@@ -281,13 +305,13 @@ impl BrokerFixture {
 
     /// Shuts the node down gracefully.
     pub(crate) async fn stop(self) -> Down {
-        let Self { broker, disk, clock: _, consensus, journal, store, _upkeep } = self;
+        let Self { broker, disk, clock: _, consensus, journal, store, bucket, _upkeep } = self;
         drop((broker, _upkeep));
         consensus.shutdown().await;
         store.shutdown().await;
         journal.shutdown().await;
         drop((consensus, journal, store));
-        Down(disk)
+        Down(disk, bucket)
     }
 
     async fn ready(&self) {

@@ -21,3 +21,4 @@ mod refusing;
 mod repeating;
 mod retaining;
 mod sharing;
+mod tiering;

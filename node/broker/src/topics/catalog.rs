@@ -110,7 +110,7 @@ impl BrokerCore {
     }
 
     /// Waits until `look` returns a value for the local catalog. Returns `None` on timeout.
-    pub(super) async fn catalog_shows<T>(
+    pub(crate) async fn catalog_shows<T>(
         &self,
         mut look: impl FnMut(&Catalog) -> Option<T>,
         deadline: Instant,

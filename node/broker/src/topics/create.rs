@@ -53,6 +53,7 @@ impl BrokerCore {
         let keys = self.keys_once_founded(&topic, change).await?;
         topic.configs.retain(|(key, value)| !is_implied(keys, key, value));
         let spec = spec(topic, self.defaults(keys))?;
+        self.check_tiering(&spec.name, None, &spec.configs, change).await?;
         if change.validate_only {
             self.catalog_barrier(change.deadline).await?;
             return self
@@ -72,9 +73,31 @@ impl BrokerCore {
         Ok(Creation::Ready(id, command))
     }
 
+    /// Checks that a topic may begin or cease to be tiered, if these valid settings ask for that.
+    pub(super) async fn check_tiering(
+        &self,
+        name: &str,
+        before: Option<&BTreeMap<String, String>>,
+        configs: &BTreeMap<String, String>,
+        change: ConfigOperation,
+    ) -> Result<(), Failure> {
+        let parse = |configs: &BTreeMap<String, String>| {
+            let pairs = configs.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+            TopicConfig::parse(pairs).unwrap_or_default()
+        };
+        let (before, after) = (before.map(parse).unwrap_or_default(), parse(configs));
+        if after.tiering.is_enabled && !before.tiering.is_enabled {
+            let allowed = self.check_may_tier(change.deadline).await;
+            return allowed.map_err(|failure| about(name, failure.code, &failure.message));
+        }
+        let allowed = after.check_change_from(&before);
+        allowed.map_err(|error| about(name, FailureCode::InvalidConfig, error.to_string()))
+    }
+
     /// Returns the keys that topics may have by now.
     pub(super) fn topic_keys(&self) -> KeySet {
         match (self.is_active(Feature::KafkaCompatibility), self.is_active(Feature::Compaction)) {
+            (true, true) if self.is_active(Feature::TieredStorage) => KeySet::Tiering,
             (true, true) if self.is_active(Feature::Schemas) => KeySet::Schemas,
             (true, true) if self.is_active(Feature::Mirror) => KeySet::ReadOnly,
             (true, true) if self.is_active(Feature::LargeMessageLimit) => KeySet::LargeMessageLimit,

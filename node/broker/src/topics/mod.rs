@@ -136,7 +136,9 @@ impl TopicAdmin for Broker {
         configs
             .ops
             .retain(|(key, value)| value.as_ref().is_none_or(|it| !is_implied(keys, key, it)));
+        let before = present.configs.clone();
         let planned = resettled(present, &configs, keys, change.validate_only)?;
+        self.core.check_tiering(&planned.name, Some(&before), &planned.configs, change).await?;
         if change.validate_only {
             let check = |catalog: &Catalog| catalog.check_own_settings(planned.id, &configs.ops);
             self.core.catalog(check)?.map_err(of_mirror)?;

@@ -48,6 +48,7 @@ fn no_answer_of_a_peer_makes_a_node_panic() {
         read(bytes, node_report::response_from);
         read(bytes, replica_status::response_from);
         read(bytes, positions::response_from);
+        read(bytes, super::bucket::probe_from);
         read(bytes, entries::response_from);
         read(bytes, outcome::propose_from);
         read(bytes, wire::heartbeat_info_from);

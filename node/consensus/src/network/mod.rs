@@ -41,6 +41,7 @@ use crate::raft::proposal::{Committed, ProposeError};
 
 mod acknowledged;
 mod append;
+mod bucket;
 mod client;
 pub(crate) mod disk_space;
 mod entries;
@@ -59,6 +60,7 @@ mod options;
 mod outcome;
 mod positions;
 mod pull;
+mod pull_progress;
 mod pull_source;
 mod raft_rpc;
 mod range;
@@ -139,13 +141,14 @@ impl HeartbeatInfo {
     }
 }
 
+pub use bucket::{BucketFault, BucketProbe, BucketReport, BucketStep};
 pub use entries::{EntriesRequest, EntriesResponse};
 pub use erase::{EraseRequest, ErasedShard};
 pub use positions::{MOST_POSITIONS, OffsetStatus, RemovalForecast};
 pub use replica_status::{DigestError, ReplicaStatus, ReplicaStatusRequest};
 pub use report_types::{
     CatchUpProgress, CompactionStatus, HealthIssue, LedShard, NodeReport, Note, PartitionStatus,
-    ReplicaCondition, ReplicaUsage, StatusRequest,
+    ReplicaCondition, ReplicaUsage, StatusRequest, TierStatus,
 };
 pub use shares::{MOST_SHARE_STATUSES, ShareCounts, ShareStatus};
 
@@ -236,6 +239,12 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Returns the status of each share partition, if this node leads it.
     fn share_statuses(&self, _keys: &[ShareKey]) -> Vec<Option<ShareStatus>> {
         Vec::new()
+    }
+    /// Waits until no earlier upload, pass or listing of a partition runs here.
+    async fn await_uploads(&self, _at: TopicPartition) {}
+    /// Tries this node's bucket, if it has one.
+    async fn probe_bucket(&self, _deadline: Instant) -> Option<BucketProbe> {
+        None
     }
     /// Returns the read index, if the local replica leads with a quorum.
     async fn read_index(&self, shard: ShardId, _deadline: Instant) -> Result<u64, ProposeError> {

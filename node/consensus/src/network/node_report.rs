@@ -11,10 +11,10 @@ use waymark_proto::peer;
 
 use super::report_types::{
     CatchUpProgress, CompactionStatus, HealthIssue, LedShard, NodeReport, Note, PartitionStatus,
-    ReplicaCondition, ReplicaUsage, StatusRequest,
+    ReplicaCondition, ReplicaUsage, StatusRequest, TierStatus,
 };
 use super::wire::{self, Malformed};
-use super::{HeartbeatInfo, Network, PeerError};
+use super::{HeartbeatInfo, Network, PeerError, bucket};
 use crate::raft::proposal::ProposeError;
 use crate::raft::types::{from_raft_log_id, to_raft_log_id};
 
@@ -94,18 +94,6 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         followed: led.followed,
         epoch_raises: led.epoch_raises,
     };
-    let status = |status: PartitionStatus| peer::PartitionStand {
-        at: Some(wire::partition_to(status.at)),
-        leader_epoch: status.leader_epoch,
-        log_start: status.log_start,
-        high_watermark: status.high_watermark,
-        bytes: status.bytes,
-        compaction: status.compaction.map(|it| {
-            let CompactionStatus { clean_to, dirty_bytes, last_pass_ms } = it;
-            peer::CompactionStand { clean_to, dirty_bytes, last_pass_ms }
-        }),
-        mirror: status.mirror.map(|progress| progress.encode()),
-    };
     let issue = |issue: HealthIssue| {
         let HealthIssue { shard, what, never_runs } = issue;
         peer::Trouble { shard: shard.0, what, never_runs }
@@ -129,7 +117,7 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
     peer::SurveyResponse {
         version: report.version,
         led: report.led.into_iter().map(led).collect(),
-        stands: report.statuses.into_iter().map(status).collect(),
+        stands: report.statuses.into_iter().map(status_to).collect(),
         vitals: Some(wire::heartbeat_info_to(info)),
         troubles: report.issues.into_iter().map(issue).collect(),
         catching: report.catching.into_iter().map(catching).collect(),
@@ -146,6 +134,29 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         problems: report.problems.into_iter().map(note).collect(),
         disk_hang_ms: report.disk_hang.map(wire::millis),
         unled_since_restore: report.unled_since_restore.into_iter().map(|shard| shard.0).collect(),
+        bucket: report.bucket.map(bucket::report_to),
+    }
+}
+
+fn status_to(status: PartitionStatus) -> peer::PartitionStand {
+    let compaction = |CompactionStatus { clean_to, dirty_bytes, last_pass_ms }| {
+        peer::CompactionStand { clean_to, dirty_bytes, last_pass_ms }
+    };
+    peer::PartitionStand {
+        at: Some(wire::partition_to(status.at)),
+        leader_epoch: status.leader_epoch,
+        log_start: status.log_start,
+        high_watermark: status.high_watermark,
+        bytes: status.bytes,
+        compaction: status.compaction.map(compaction),
+        mirror: status.mirror.map(|progress| progress.encode()),
+        tiers: status.tiers.map(|tiers| peer::TierStatus {
+            local_start: tiers.local_start,
+            local_bytes: tiers.local_bytes,
+            offloaded_bytes: tiers.offloaded_bytes,
+            due_at_ms: tiers.due_at_ms,
+            due_after_bytes: tiers.due_after_bytes,
+        }),
     }
 }
 
@@ -165,6 +176,13 @@ fn status_from(status: peer::PartitionStand) -> Result<PartitionStatus, Malforme
             CompactionStatus { clean_to, dirty_bytes, last_pass_ms }
         }),
         mirror: status.mirror.map(mirror_progress).transpose()?,
+        tiers: status.tiers.map(|tiers| TierStatus {
+            local_start: tiers.local_start,
+            local_bytes: tiers.local_bytes,
+            offloaded_bytes: tiers.offloaded_bytes,
+            due_at_ms: tiers.due_at_ms,
+            due_after_bytes: tiers.due_after_bytes,
+        }),
     })
 }
 
@@ -215,6 +233,7 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
         problems: answer.problems.into_iter().map(note).collect(),
         disk_hang: answer.disk_hang_ms.map(|millis| Duration::from_millis(millis.into())),
         unled_since_restore: answer.unled_since_restore.into_iter().map(ShardId).collect(),
+        bucket: answer.bucket.map(bucket::report_from),
     })
 }
 
@@ -243,11 +262,9 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_survey_reads_back_as_it_was_told() {
-        let at = TopicPartition { topic: TOPIC, partition: PartitionId(7) };
-        let status = PartitionStatus {
-            at,
+    fn status() -> PartitionStatus {
+        PartitionStatus {
+            at: TopicPartition { topic: TOPIC, partition: PartitionId(7) },
             leader_epoch: 2,
             log_start: 5,
             high_watermark: 9,
@@ -258,7 +275,18 @@ mod tests {
                 last_pass_ms: Some(3),
             }),
             mirror: Some(MirrorProgress { source_end: 12, ..MirrorProgress::default() }),
-        };
+            tiers: Some(TierStatus {
+                local_start: 6,
+                local_bytes: 70,
+                offloaded_bytes: 800,
+                due_at_ms: Some(11),
+                due_after_bytes: Some(12),
+            }),
+        }
+    }
+
+    #[test]
+    fn a_survey_reads_back_as_it_was_told() {
         let in_sync = vec![NodeId(1), NodeId(3)];
         let led = LedShard { shard: ShardId(4), term: 6, in_sync, followed: true, epoch_raises: 2 };
         let catching = CatchUpProgress { shard: ShardId(4), node: NodeId(2), matched: 5, last: 8 };
@@ -275,7 +303,7 @@ mod tests {
             }],
             version: "1.2.3".to_owned(),
             led: vec![led],
-            statuses: vec![status],
+            statuses: vec![status()],
             catching: vec![catching],
             issues,
             condition: Some(ReplicaCondition {
@@ -295,6 +323,14 @@ mod tests {
             problems: vec![Note { subject: "node 1".to_owned(), message: "it errs".to_owned() }],
             disk_hang: Some(Duration::from_secs(3)),
             unled_since_restore: vec![ShardId(2)],
+            bucket: Some(bucket::BucketReport {
+                url: "s3://a".to_owned(),
+                has_claim: true,
+                is_disk_filling: false,
+                error: Some("it hangs".to_owned()),
+                last_sweep_ms: Some(4),
+                backlog_bytes: 5,
+            }),
         };
         let info = HeartbeatInfo::default();
         assert_eq!(response_from(response_to(reported.clone(), info)), Ok(reported));

@@ -6,6 +6,8 @@ use waymark_node_state::mirror::MirrorProgress;
 use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::{NodeId, ReplicaKey, ShardId, TopicId, TopicPartition};
 
+use super::bucket::BucketReport;
+
 /// A request for a node's status report.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StatusRequest {
@@ -56,6 +58,8 @@ pub struct NodeReport {
     pub disk_hang: Option<Duration>,
     /// The shards whose replicas there have had no leader since they were restored from a backup.
     pub unled_since_restore: Vec<ShardId>,
+    /// The state of its bucket, if it has one.
+    pub bucket: Option<BucketReport>,
 }
 
 /// The size and the growth of a replica.
@@ -143,12 +147,14 @@ pub struct PartitionStatus {
     pub log_start: i64,
     /// Its first offset that is not committed.
     pub high_watermark: i64,
-    /// Bytes of its segments.
+    /// Bytes of its segments on the disk.
     pub bytes: u64,
     /// `None` if the topic is not compacted.
     pub compaction: Option<CompactionStatus>,
     /// `None` if the partition takes records.
     pub mirror: Option<MirrorProgress>,
+    /// `None` if the topic is not tiered.
+    pub tiers: Option<TierStatus>,
 }
 
 /// The backlog and the last pass of a compacted partition.
@@ -160,4 +166,19 @@ pub struct CompactionStatus {
     pub dirty_bytes: u64,
     /// The time at which the last pass ended, Unix ms.
     pub last_pass_ms: Option<i64>,
+}
+
+/// How a tiered partition is split between the disk and the bucket.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TierStatus {
+    /// The first offset that is not offloaded, and at least the log start.
+    pub local_start: i64,
+    /// Bytes of the segments from there on, the active one included.
+    pub local_bytes: u64,
+    /// Bytes of its bundles.
+    pub offloaded_bytes: u64,
+    /// The earliest time at which the oldest local segment is due for the bucket by age, Unix ms.
+    pub due_at_ms: Option<i64>,
+    /// The growth after which it is due by size.
+    pub due_after_bytes: Option<u64>,
 }

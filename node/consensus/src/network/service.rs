@@ -8,27 +8,27 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use openraft::alias::SnapshotMetaOf;
-use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use waymark_node_state::Features;
 use waymark_proto::ids::{ClusterId, NodeId, ShardId};
 use waymark_proto::peer;
-use waymark_proto::peer::install_progress::Kind;
 use waymark_proto::peer::peer_server::Peer;
 
 use super::append::AppendServer;
 use super::error::AppendError;
 use super::link::Shared;
 use super::links::Links;
-use super::pull::{Job, Progress, Pulls};
+use super::pull::{Job, Pulls};
+use super::pull_progress::send_progress;
 use super::raft_rpc::RaftRpc;
 use super::throttle::{PullPace, Throttle};
 use super::wire::{self, Malformed, Route};
 use super::{
-    PeerHandler, entries, heartbeat, joining, leader_probe, node_report, outcome, positions,
-    pull_source, replica_status, shares,
+    PeerHandler, bucket, entries, heartbeat, joining, leader_probe, node_report, outcome,
+    positions, pull_source, replica_status, shares,
 };
 use crate::raft::membership::decode_stored_membership;
 use crate::raft::proposal::ProposeError;
@@ -36,8 +36,6 @@ use crate::raft::types::{C, Snapshot};
 
 /// Capacity of the response queue shared by a peer's append streams. Responses are small.
 const QUEUED_ANSWERS: usize = 256;
-/// Interval between a pull's progress reports.
-const PROGRESS_PAUSE: Duration = Duration::from_millis(250);
 
 /// Reserves `1 / WAY_BACK` of the caller's timeout for sending a large response.
 const WAY_BACK: u32 = 4;
@@ -126,38 +124,6 @@ pub(super) fn job(head: &peer::ManifestHead, manifest: Bytes) -> Result<Job, Sta
         vote: wire::vote_from(head.vote).map_err(malformed)?,
         snapshot: Snapshot { meta, snapshot: manifest },
     })
-}
-
-/// Streams a pull's progress updates, then its outcome.
-async fn send_progress(
-    mut progress: watch::Receiver<Progress>,
-    answers: mpsc::Sender<Result<peer::InstallProgress, Status>>,
-) {
-    loop {
-        let now = progress.borrow_and_update().clone();
-        let (kind, last) = match now {
-            Progress::Pulling(bytes) => (Kind::Pulled(bytes), false),
-            Progress::Done(Ok(vote)) => (Kind::Vote(wire::vote_to(vote)), true),
-            Progress::Done(Err(reason)) => (Kind::Failed(reason.to_string()), true),
-        };
-        let sent = answers.send(Ok(peer::InstallProgress { kind: Some(kind) })).await;
-        if last || sent.is_err() {
-            return;
-        }
-        let changed = tokio::select! {
-            changed = progress.changed() => changed,
-            () = answers.closed() => return,
-        };
-        if changed.is_err() {
-            return;
-        }
-        // The outcome must not wait for the pause.
-        let done = progress.wait_for(|now| matches!(now, Progress::Done(_)));
-        tokio::select! {
-            _ = done => {}
-            () = sleep(PROGRESS_PAUSE) => {}
-        }
-    }
 }
 
 #[async_trait::async_trait]
@@ -385,6 +351,22 @@ impl Peer for PeerService {
     ) -> Rpc<peer::ShareStatusesResponse> {
         let keys = shares::request_from(self.admit_member(request)?.1).map_err(malformed)?;
         Ok(Response::new(shares::response_to(self.host.share_statuses(&keys))))
+    }
+
+    async fn await_uploads(&self, request: Request<peer::AwaitUploadsRequest>) -> Rpc<peer::End> {
+        let (_, request) = self.admit_member(request)?;
+        let at = wire::partition_from(request.at.as_ref()).map_err(malformed)?;
+        let ended = timeout_at(after(request.timeout_ms), self.host.await_uploads(at)).await;
+        ended.map_err(|_| Status::deadline_exceeded("it is still uploading"))?;
+        Ok(Response::new(peer::End {}))
+    }
+
+    async fn probe_bucket(
+        &self,
+        request: Request<peer::ProbeBucketRequest>,
+    ) -> Rpc<peer::ProbeBucketResponse> {
+        let deadline = after(self.admit_member(request)?.1.timeout_ms);
+        Ok(Response::new(bucket::probe_to(self.host.probe_bucket(deadline).await)))
     }
 
     async fn entries(&self, request: Request<peer::EntriesRequest>) -> Rpc<peer::EntriesResponse> {

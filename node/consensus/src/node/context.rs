@@ -8,6 +8,7 @@ use futures::future::{BoxFuture, Shared};
 use openraft::Config;
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use waymark_node_storage::bundles::BundleStore;
 use waymark_node_storage::journal::{Journal, JournalError};
 use waymark_node_storage::shard_store::Store;
 use waymark_proto::ids::NodeId;
@@ -68,6 +69,8 @@ pub(crate) struct NodeContext {
     pub(crate) leaders: LeaderClient,
     pub(crate) peers: Arc<Peers>,
     pub(crate) free_space: FreeSpace,
+    /// `None` unless the node has a bucket.
+    pub(crate) bundles: Option<BundleStore>,
     /// When a write last waited for the journal so long that a vote would be late.
     pub(crate) journal_slow_at: Mutex<Option<Instant>>,
     /// The problem, while another node answers at this node's address for clients.
@@ -98,6 +101,8 @@ impl NodeContext {
         let identity = DiskIdentity::new(node, disk, parts.journal.clone(), network.clone());
         let features = FeatureGate::new(options.network.features);
         let (replicas, peers): (Arc<Replicas>, Arc<Peers>) = Default::default();
+        let open = |bucket| BundleStore::new(bucket, options.bucket.clone(), parts.env.compute);
+        let bundles = parts.env.bucket.clone().map(open);
         let leaders = LeaderClient {
             node,
 
@@ -119,6 +124,7 @@ impl NodeContext {
             leaders,
             free_space: FreeSpace::new(node, Arc::clone(&peers)),
             peers,
+            bundles,
             journal_slow_at: Mutex::default(),
             misaddressed: Mutex::default(),
             diagnostics: Diagnostics::default(),

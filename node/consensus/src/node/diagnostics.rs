@@ -10,7 +10,7 @@ use waymark_node_base::metrics::Counter;
 use waymark_node_state::share::ShareKey;
 use waymark_proto::ids::ShardId;
 
-use crate::network::{Note, ReplicaUsage, ShareCounts};
+use crate::network::{BucketReport, Note, ReplicaUsage, ShareCounts};
 use crate::replica::write_rate::WriteRates;
 
 /// Counters and notes for operators, since this node started.
@@ -36,6 +36,10 @@ pub(crate) struct Diagnostics {
     pub(crate) share_counts: Mutex<BTreeMap<ShareKey, ShareCounts>>,
     /// What stops those share partitions.
     pub(crate) share_problems: Mutex<Vec<Note>>,
+    /// The state of this node's bucket, if it has one.
+    pub(crate) bucket_report: Mutex<Option<BucketReport>>,
+    /// What stops this node's use of the bucket.
+    pub(crate) bucket_problems: Mutex<Vec<Note>>,
 }
 
 impl Diagnostics {

@@ -55,6 +55,9 @@ pub(crate) async fn on_this_node(
     for erased in &first.shards {
         let doing = format!("catching up with shard {}, or purging its log", erased.shard);
         step(&doing, deadline, purge(context, erased)).await?;
+        if let Some(bundles) = &context.bundles {
+            erased.partitions.iter().for_each(|at| bundles.forget(*at));
+        }
     }
     if context.free_space.own_level() != SpaceLevel::Records {
         // The journal would give up the files that it keeps for a full disk (S19).

@@ -1,6 +1,6 @@
 //! The settings that consensus reads, and what the node derives for it.
 
-use waymark_node_config::{ClusterSection, ConsensusSection};
+use waymark_node_config::{BucketSection, ClusterSection, ConsensusSection};
 
 use crate::network::{DiskSpaceOptions, NetworkOptions, Note};
 
@@ -11,6 +11,8 @@ pub struct ConsensusOptions {
     pub settings: ConsensusSection,
     /// The section `[cluster]`.
     pub cluster: ClusterSection,
+    /// The section `[bucket]`.
+    pub bucket: BucketSection,
     /// Free-space thresholds of this node's disk (S19).
     pub room: DiskSpaceOptions,
     /// The peer network's own limits.

@@ -1,5 +1,7 @@
 //! Status of a node, for peers, operators and metrics.
 
+mod bucket_probe;
+pub(crate) mod bucket_status;
 mod follower_lag;
 pub(crate) mod health_issues;
 pub(crate) mod node_condition;
@@ -9,3 +11,4 @@ pub(crate) mod readiness;
 pub(crate) mod report_builder;
 pub(crate) mod share_statuses;
 pub(crate) mod stats;
+mod tier_status;

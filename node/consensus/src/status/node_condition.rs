@@ -73,7 +73,9 @@ pub(super) fn unled_since_restore(context: &NodeContext) -> Vec<ShardId> {
 pub(super) fn problems(context: &NodeContext) -> Vec<Note> {
     let misaddressed = context.misaddressed.lock().clone();
     let of_shares = context.diagnostics.share_problems.lock().clone();
-    misaddressed.into_iter().chain(second_cluster(context)).chain(of_shares).collect()
+    let of_bucket = context.diagnostics.bucket_problems.lock().clone();
+    let of_place = misaddressed.into_iter().chain(second_cluster(context));
+    of_place.chain(of_shares).chain(of_bucket).collect()
 }
 
 /// Returns the notes on this node's place in its cluster.

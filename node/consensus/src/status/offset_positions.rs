@@ -48,7 +48,7 @@ pub(crate) async fn answer(
     rates.lock().forget(Instant::now());
     let each = hosts(replicas, asked).into_iter().filter(|(shard, ..)| shard.leadership().ready);
     let statuses = each.map(|(shard, at, offset)| async move {
-        let segments = shard.store().segments(at);
+        let segments = shard.segments(at);
         let growth = rates.lock().measure(at, &segments, Instant::now());
         offset_status(&shard, at, offset, &segments, growth).await
     });
@@ -103,7 +103,7 @@ async fn offset_status(
     if offset >= status.high_watermark {
         return Some(status);
     }
-    match shard.store().append_time(at, first).await {
+    match shard.append_time(at, first).await {
         Ok(append_time_ms) => {
             // Segments below the log start await removal, and do not affect the forecast.
             let below = segments.partition_point(|segment| segment.next_offset <= status.log_start);

@@ -10,7 +10,7 @@ use waymark_node_storage::journal::Journal;
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ReplicaKey, TopicId, TopicPartition};
 
 use super::health_issues::{health_issues, notes};
-use super::{node_condition, readiness};
+use super::{node_condition, readiness, tier_status};
 use crate::network::{
     CatchUpProgress, CompactionStatus, LedShard, NodeReport, PartitionStatus, ReplicaCondition,
     ReplicaUsage, StatusRequest,
@@ -39,6 +39,7 @@ pub(crate) async fn answer(
     // First, so that no epoch is older than the leadership that it is reported with.
     let led = led(replicas);
     let statuses = question.topics.iter().flat_map(|topic| statuses(replicas, *topic)).collect();
+    let statuses = tier_status::add_tiers(context, statuses, deadline).await;
     let version = env!("CARGO_PKG_VERSION").to_owned();
     let (issues, catching) = (health_issues(replicas, journal, network), catching(replicas));
     let condition =
@@ -62,6 +63,7 @@ pub(crate) async fn answer(
         problems: node_condition::problems(context),
         disk_hang: node_condition::disk_hang(context),
         unled_since_restore: node_condition::unled_since_restore(context),
+        bucket: context.diagnostics.bucket_report.lock().clone(),
     }
 }
 
@@ -135,14 +137,15 @@ pub(crate) fn catching(replicas: &Replicas) -> Vec<CatchUpProgress> {
     each.collect()
 }
 
-/// Returns the status of each partition of `topic` that this node leads.
-fn statuses(replicas: &Replicas, topic: TopicId) -> Vec<PartitionStatus> {
+/// Returns the status of each partition of `topic` that this node leads, with its replica.
+fn statuses(replicas: &Replicas, topic: TopicId) -> Vec<(Shard, PartitionStatus)> {
     let hosting =
         replicas.read_catalog(|catalog| catalog.topic(topic).map(|entry| entry.by_shard()));
     let here = hosting.into_iter().flatten().filter_map(|(shard, numbers)| {
         let shard = replicas.get(shard).filter(|shard| shard.leadership().ready)?;
         Some(numbers.into_iter().filter_map(move |number| {
-            status(&shard, TopicPartition { topic, partition: PartitionId(number) })
+            let at = TopicPartition { topic, partition: PartitionId(number) };
+            Some((shard.clone(), status(&shard, at)?))
         }))
     });
     here.flatten().collect()
@@ -158,6 +161,7 @@ fn status(shard: &Shard, at: TopicPartition) -> Option<PartitionStatus> {
             bytes: 0,
             compaction: None,
             mirror: state.mirror_progress(at),
+            tiers: None,
         })
     })?;
     let (bytes, compaction) = (shard.store().stored_bytes(at), shard.compaction_status(at));
@@ -173,7 +177,7 @@ impl Shard {
             let compaction = view.settings.compaction.and(view.compaction)?;
             Some((compaction.clean_to, view.log_start, compaction.last_pass_ms))
         })?;
-        let segments = self.store().segments(at).into_iter();
+        let segments = self.segments(at).into_iter();
         let dirty = segments.filter(|segment| segment.next_offset > clean_to.max(log_start));
         let dirty_bytes = dirty.map(|segment| segment.bytes).sum();
         Some(CompactionStatus { clean_to, dirty_bytes, last_pass_ms })

@@ -19,8 +19,8 @@ use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
 use super::failover;
 use crate::bootstrap::upgrade;
 use crate::network::{
-    EntriesRequest, EntriesResponse, EraseRequest, HeartbeatInfo, HelloAnswer, NodeReport,
-    OffsetStatus, PeerHandler, PullHeld, RaftRpc, RefusedFollower, ReplicaStatus,
+    BucketProbe, EntriesRequest, EntriesResponse, EraseRequest, HeartbeatInfo, HelloAnswer,
+    NodeReport, OffsetStatus, PeerHandler, PullHeld, RaftRpc, RefusedFollower, ReplicaStatus,
     ReplicaStatusRequest, RequestRefused, SegmentFiles, ShareStatus, SpaceLevel, StatusRequest,
 };
 use crate::node::context::NodeContext;
@@ -28,7 +28,7 @@ use crate::node::replicas::Replicas;
 use crate::node::{erase, members, propose, read_index};
 use crate::raft::proposal::{Committed, ProposeError};
 use crate::repair::{disk_admission, log_repair, lost_disk};
-use crate::status::{offset_positions, report_builder, share_statuses};
+use crate::status::{bucket_status, offset_positions, report_builder, share_statuses};
 
 /// This node, as its peers see it.
 #[derive(Debug, Clone)]
@@ -190,6 +190,14 @@ impl PeerHandler for NodePeerHandler {
         share_statuses::answer(&self.0, keys)
     }
 
+    async fn await_uploads(&self, at: TopicPartition) {
+        bucket_status::await_uploads(&self.0, at).await;
+    }
+
+    async fn probe_bucket(&self, deadline: Instant) -> Option<BucketProbe> {
+        bucket_status::probe(&self.0, deadline).await
+    }
+
     async fn read_index(&self, shard: ShardId, deadline: Instant) -> Result<u64, ProposeError> {
         read_index::local(&self.0.replicas, shard, deadline).await
     }
@@ -237,8 +245,9 @@ pub(crate) async fn replica_status(
     ReplicaStatusRequest { shard, at, digest_of }: ReplicaStatusRequest,
 ) -> ReplicaStatus {
     let Some(shard) = replicas.get(shard) else { return ReplicaStatus::default() };
+    // Replicas have no copies of what is offloaded.
     let marks =
-        shard.read(|state| state.partition(at).map(|view| (view.log_start, view.next_offset)));
+        shard.read(|state| state.partition(at).map(|view| (view.local_start, view.next_offset)));
     let Some((log_start, high_watermark)) = marks else { return ReplicaStatus::default() };
     let mut seen =
         ReplicaStatus { here: true, log_start, high_watermark, ..ReplicaStatus::default() };

@@ -171,6 +171,7 @@ impl Cluster {
             let tables = Arc::new(MemoryTables::default());
             let store = Store::open(disk.clone(), tables.clone(), store_options()).await.unwrap();
             let env = Env {
+                bucket: None,
                 compute: Compute::Threads,
                 clock: Arc::new(SystemClock),
                 random,

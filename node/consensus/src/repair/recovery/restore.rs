@@ -12,14 +12,16 @@ use std::sync::Arc;
 use futures::future::join_all;
 use waymark_node_state::catalog::{RestoreChanges, RestoreTarget};
 use waymark_node_state::command::NodeEntry;
+use waymark_node_state::tiering::{Bundle, RemoteLog};
 use waymark_node_state::{Catalog, Refusal, ShardState};
-use waymark_node_storage::backup::{Backup, BackupError, OnProgress, ShardManifest};
+use waymark_node_storage::backup::{Backup, BackupError, OnProgress, ShardManifest, copy_bundles};
+use waymark_node_storage::bundles::BundleStore;
 use waymark_node_storage::digest::Digest;
 use waymark_node_storage::disk::Disk;
 use waymark_node_storage::journal::{Journal, JournalError};
 use waymark_node_storage::raft_record::Vote;
 use waymark_node_storage::shard_store::{Store, StoreError};
-use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ReplicaKey, ShardId};
+use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ReplicaKey, ShardId, TopicPartition};
 use waymark_proto::transport::Dial;
 
 use crate::network::{Network, NetworkOptions, NodeInfo};
@@ -47,6 +49,9 @@ pub enum RestoreError {
          restore again. If it has lost its disk, start it without a restore, and it comes back from its peers"
     )]
     Running(NodeId),
+    /// The backup has bundles, and the node no bucket.
+    #[error("the backup has offloaded records: set bucket.url to the bucket that holds them")]
+    NoBucket,
     /// The journal failed.
     #[error(transparent)]
     Journal(#[from] JournalError),
@@ -76,6 +81,10 @@ pub struct RestorePlan {
     pub catalog: Catalog,
     /// How it differs from the backup.
     pub changes: RestoreChanges,
+    /// The bundles that the new cluster keeps, with their shards.
+    pub bundles: Vec<(ShardId, TopicPartition, Bundle)>,
+    /// The backup's cluster.
+    original: ClusterId,
     node: NodeId,
     nodes: Vec<NodeInfo>,
     /// The shards with a replica on this node.
@@ -111,15 +120,68 @@ impl RestorePlan {
         let (time_ms, keeps_expired) = (backup.time_ms, options.keeps_expired);
         let target = RestoreTarget { cluster, nodes: entries, time_ms, keeps_expired };
         let (catalog, changes) = target.rewrite(&mut states)?;
+        let mut bundles = Vec::new();
+        for (shard, state) in &states {
+            for (at, view) in state.partitions() {
+                let kept = view.remote.into_iter().flat_map(RemoteLog::bundles);
+                bundles.extend(kept.map(|bundle| (*shard, at, *bundle)));
+            }
+        }
         let mut shards: Vec<_> = backup.manifests().cloned().zip(states.into_values()).collect();
         shards.retain(|(manifest, _)| catalog.replica_on(manifest.shard(), node).is_some());
-        Ok(Self { cluster, catalog, changes, node, nodes, shards })
+        Ok(Self {
+            cluster,
+            catalog,
+            changes,
+            bundles,
+            original: backup.cluster,
+            node,
+            nodes,
+            shards,
+        })
     }
 
     /// Returns the size of this node's segments.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.shards.iter().map(|(manifest, _)| manifest.bytes()).sum()
+    }
+
+    /// Returns the bundles of this node's replicas. Those of the shards that it initializes come
+    /// first, so that nodes which are restored at the same time share the work.
+    fn own_bundles(&self) -> Vec<(TopicPartition, Bundle)> {
+        let initializes = |shard| self.catalog.shard(shard).map(|entry| entry.initializer);
+        let own =
+            self.bundles.iter().filter(|own| self.catalog.replica_on(own.0, self.node).is_some());
+        let (first, others): (Vec<&_>, Vec<&_>) =
+            own.partition(|own| initializes(own.0) == Some(self.node));
+        let ordered = first.into_iter().chain(others.into_iter().rev());
+        ordered.map(|(_, at, bundle)| (*at, *bundle)).collect()
+    }
+
+    /// Returns the size of the bundles of this node's replicas.
+    #[must_use]
+    pub fn offloaded_bytes(&self) -> u64 {
+        self.own_bundles().iter().map(|(_, bundle)| bundle.bytes).sum()
+    }
+
+    /// Copies the objects of this node's replicas to the new cluster's id, unless another node has.
+    /// Call it before [`Self::execute`]. No replica then names an object that is still to come,
+    /// even if some nodes start early or are never restored.
+    ///
+    /// # Errors
+    /// If the bucket fails, or lacks an object.
+    pub async fn copy_bundles(
+        &self,
+        store: Option<&BundleStore>,
+        progress: OnProgress<'_>,
+    ) -> Result<(), RestoreError> {
+        let bundles = self.own_bundles();
+        if bundles.is_empty() {
+            return Ok(());
+        }
+        let store = store.ok_or(RestoreError::NoBucket)?;
+        Ok(Box::pin(copy_bundles(store, (self.original, self.cluster), &bundles, progress)).await?)
     }
 
     /// Checks that a disk is empty, and keeps `reserve` bytes free after the restore.

@@ -1,0 +1,187 @@
+//! Keeps what this node knows of its bucket, and reports it to its peers and to operators. Decides
+//! whether a leader may upload.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use waymark_node_base::mutants;
+use waymark_node_consensus::{BucketReport, Note, Shard};
+use waymark_node_state::majority;
+use waymark_node_storage::bundles::{BundleStore, DamagedBundle};
+use waymark_proto::ids::{NodeId, TopicPartition};
+
+use crate::{Broker, BrokerCore};
+
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+const MISSING_BUCKET_INTERVAL: Duration = Duration::from_secs(5);
+/// From this share on, all sealed segments of the disk's shards leave.
+const FILLING_PERCENT: u128 = 85;
+
+/// What this node knows of its bucket.
+#[derive(Debug, Default)]
+pub(crate) struct BucketStatus {
+    /// Until when the last proof of the claim counts.
+    pub(super) claimed_until: Option<Instant>,
+    /// Why the last check of the claim has failed.
+    pub(super) claim_failure: Option<String>,
+    /// The partitions whose last upload has failed, with the cause and the time of the next one.
+    pub(super) failed_uploads: BTreeMap<TopicPartition, (String, Instant)>,
+    /// Why segments that are due stay, although this node's own claim holds.
+    pub(super) held_back: Option<String>,
+    pub(super) backlog_bytes: u64,
+    pub(super) sweep_failure: Option<String>,
+    pub(super) last_sweep_ms: Option<i64>,
+    is_disk_filling: bool,
+}
+
+impl BucketStatus {
+    fn has_claim(&self) -> bool {
+        self.claimed_until.is_some_and(|until| Instant::now() < until)
+    }
+}
+
+impl Broker {
+    /// Returns the bytes that are due to leave the disks, in the partitions that this node leads.
+    #[must_use]
+    pub fn upload_backlog_bytes(&self) -> u64 {
+        self.core.bucket_status.lock().backlog_bytes
+    }
+}
+
+impl BrokerCore {
+    /// Returns the recent reports of the other nodes that have a bucket.
+    fn bucket_reports(&self) -> BTreeMap<NodeId, BucketReport> {
+        let reports = self.recent_reports().into_iter();
+        reports.filter_map(|(node, report)| Some((node, report.bucket?))).collect()
+    }
+
+    /// Checks that this node and a majority of a shard's voters see the cluster's claim, so that
+    /// any later leader can read what this one writes (S37).
+    pub(crate) fn check_may_upload(&self, shard: &Shard) -> Result<(), String> {
+        self.bucket().map_err(|error| error.to_string())?;
+        {
+            let status = self.bucket_status.lock();
+            status.claim_failure.clone().map_or(Ok(()), Err)?;
+            if !status.has_claim() {
+                return Err("this node has yet to see the cluster's claim on the bucket".to_owned());
+            }
+        }
+        let reports = self.bucket_reports();
+        let sees_claim = |node: &NodeId| {
+            *node == self.node || reports.get(node).is_some_and(|report| report.has_claim)
+        };
+        if majority::in_each(&shard.voters(), sees_claim) || mutants::planted!("folder-unshared") {
+            return Ok(());
+        }
+        Err(format!(
+            "too few nodes of shard {} see the cluster's claim: `waymark cluster bucket` checks each",
+            shard.id()
+        ))
+    }
+
+    /// Returns the nodes whose disks are filling up.
+    pub(super) fn filling_disks(&self) -> Vec<NodeId> {
+        let own = self.bucket_status.lock().is_disk_filling.then_some(self.node);
+        let others = self.bucket_reports().into_iter().filter(|(_, report)| report.is_disk_filling);
+        others.map(|(node, _)| node).chain(own).collect()
+    }
+
+    /// Names a partition for an operator.
+    pub(super) fn partition_text(&self, at: TopicPartition) -> String {
+        let topic = self.topic_name(at.topic).unwrap_or_else(|| at.topic.to_string());
+        format!("partition {} of topic {topic}", at.partition)
+    }
+
+    /// Returns the damage in bundles that the local replicas still name.
+    fn damaged_bundles(&self, store: &BundleStore) -> Vec<DamagedBundle> {
+        store.damaged(|DamagedBundle { folder, bundle, offset, .. }| {
+            let shard = self.shard_of(folder.at).ok().and_then(|id| self.consensus.shard(id));
+            let now = shard.and_then(|shard| shard.bundle_holding(folder.at, *offset));
+            now.is_some_and(|now| now.generation == bundle.generation)
+        })
+    }
+
+    fn bucket_note(&self, message: String) -> Note {
+        Note { subject: format!("bucket of node {}", self.node), message }
+    }
+}
+
+/// Publishes this node's status. Never returns.
+pub(super) async fn run(core: &BrokerCore, store: &BundleStore) {
+    loop {
+        publish(core, store);
+        let is_filling = core.env.disk.space().await.is_ok_and(|space| {
+            let used = u128::from(space.total.saturating_sub(space.free));
+            used * 100 >= u128::from(space.total) * FILLING_PERCENT
+        });
+        core.bucket_status.lock().is_disk_filling = is_filling;
+        sleep(REPORT_INTERVAL).await;
+    }
+}
+
+pub(super) fn publish(core: &BrokerCore, store: &BundleStore) {
+    let (mut report, failed_upload, [held_back, sweep_failure]) = {
+        let status = core.bucket_status.lock();
+        let report = BucketReport {
+            url: store.settings().url.clone(),
+            has_claim: status.has_claim(),
+            is_disk_filling: status.is_disk_filling,
+            error: status.claim_failure.clone(),
+            last_sweep_ms: status.last_sweep_ms,
+            backlog_bytes: status.backlog_bytes,
+        };
+        let first = status.failed_uploads.first_key_value();
+        let first = first.map(|(at, (why, _))| (*at, why.clone()));
+        (report, first, [status.held_back.clone(), status.sweep_failure.clone()])
+    };
+    let failed_upload = failed_upload
+        .map(|(at, why)| format!("the upload of {} has failed: {why}", core.partition_text(at)));
+    let download =
+        store.download_failure().map(|why| format!("readers wait for the bucket: {why}"));
+    // An outage fails everything, and one cause is enough.
+    report.error = report.error.or(failed_upload).or(download).or(held_back).or(sweep_failure);
+    let with_backlog = |error: String| match report.backlog_bytes {
+        0 => error,
+        bytes => format!("{error}. {bytes} bytes wait for their upload, and stay on the disks"),
+    };
+    let failure = report.error.clone().map(|error| core.bucket_note(with_backlog(error)));
+    let damage = core.damaged_bundles(store).into_iter().map(|damage| Note {
+        subject: core.partition_text(damage.folder.at),
+        message: format!(
+            "offset {} cannot be read from the bucket: {}. Put a copy of the object back, or delete \
+             the records below offset {}",
+            damage.offset, damage.what, damage.bundle.next_offset
+        ),
+    });
+    let problems = failure.into_iter().chain(damage).collect();
+    core.consensus.set_bucket_report(Some(report), problems);
+}
+
+/// Notices when an operator has mended damage. Never returns.
+pub(super) async fn recheck_damage(core: &BrokerCore, store: &BundleStore) {
+    loop {
+        sleep(store.settings().claim_interval).await;
+        for damage in core.damaged_bundles(store) {
+            store.recheck(&damage).await;
+        }
+    }
+}
+
+/// Reports that this node has no bucket, while a topic needs one. Never returns.
+pub(super) async fn report_missing_bucket(core: &BrokerCore) {
+    loop {
+        sleep(MISSING_BUCKET_INTERVAL).await;
+        let tiered = core.catalog(|catalog| {
+            let mut topics = catalog.topics();
+            topics.find(|topic| topic.config.tiering.is_enabled).map(|topic| topic.name.clone())
+        });
+        let problem = tiered.ok().flatten().map(|topic| {
+            core.bucket_note(format!(
+                "it has none, so it can neither offload nor read the old records of topic {topic}. \
+                 Set bucket.url there, and restart it"
+            ))
+        });
+        core.consensus.set_bucket_report(None, problem.into_iter().collect());
+    }
+}

@@ -1,0 +1,276 @@
+//! Deletes the uploads that no shard and no backup names (S37). The order is what makes it safe: a
+//! sweep lists, then fences the uploads that it has seen, then reads the backups, and only then
+//! deletes. Whatever is unnamed after the fence stays so for ever.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::time::{Instant, sleep};
+use waymark_node_base::coverage_marks::mark;
+use waymark_node_base::mutants;
+use waymark_node_consensus::Shard;
+use waymark_node_state::tiering::{Bundle, TieringEntry, TieringStep, UploadId};
+use waymark_node_state::{Command, Reply};
+use waymark_node_storage::backup::{BackupError, held_bundles};
+use waymark_node_storage::bucket::names::{self, PartitionFolder, UploadedObject};
+use waymark_node_storage::bucket::{BucketError, BucketErrorKind};
+use waymark_node_storage::bundles::{BundleStore, PartitionTurn};
+use waymark_proto::ids::{ClusterId, NodeId, ShardId, TopicPartition};
+
+use super::claim::{self, ClaimError};
+use crate::BrokerCore;
+use crate::retention::PROPOSAL_TIME;
+
+/// The longest wait for a node's first sweep, so that frequent restarts do not prevent all.
+const FIRST_SWEEP: Duration = Duration::from_secs(600);
+/// The longest wait for the next sweep after one that has left something undone.
+const RETRY_PAUSE: Duration = Duration::from_secs(300);
+/// A backup that has held its lock for this long has probably died.
+const STALE_LOCK_MS: i64 = 24 * 60 * 60 * 1000;
+/// The lists that are read at a time, and the uploads that are deleted at a time.
+const AT_ONCE: usize = 8;
+/// The most names in one deletion, as in S3.
+const DELETED_AT_ONCE: usize = 1000;
+
+/// Why a sweep has left garbage.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SweepError {
+    #[error("the partition's leader or its bundles have changed, or it is busy")]
+    Interrupted,
+    #[error("node {0} may still be uploading older records, and does not answer")]
+    Silent(NodeId),
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+    #[error(transparent)]
+    Claim(#[from] ClaimError),
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    #[error("backup {0} cannot be read: {1}. Remove it with --delete, and take it again")]
+    Unreadable(String, BucketError),
+}
+
+/// The uploads that no shard names, and never will.
+type Garbage = BTreeMap<TopicPartition, BTreeSet<UploadId>>;
+
+/// One sweep of a node.
+#[derive(Debug, Clone, Copy)]
+struct Sweep<'a> {
+    core: &'a BrokerCore,
+    store: &'a BundleStore,
+    cluster: ClusterId,
+}
+
+/// Sweeps what this node leads. Never returns.
+pub(super) async fn run(core: &BrokerCore, store: &BundleStore, cluster: ClusterId) {
+    let interval = store.settings().sweep_interval;
+    let mut pause = FIRST_SWEEP;
+    loop {
+        sleep(pause.min(interval)).await;
+        let outcome = Sweep { core, store, cluster }.all().await;
+        pause = if outcome.is_ok() { interval } else { RETRY_PAUSE };
+        let now_ms = core.env.clock.now_ms();
+        let mut status = core.bucket_status.lock();
+        status.last_sweep_ms = if outcome.is_ok() { Some(now_ms) } else { status.last_sweep_ms };
+        status.sweep_failure =
+            match outcome {
+                // The claim and damage have their own reports, and a running backup is no fault.
+                Ok(()) | Err(SweepError::Interrupted | SweepError::Claim(_)) => None,
+                Err(SweepError::Bucket(error)) if error.is_damage() => None,
+                Err(SweepError::Backup(BackupError::Locked {
+                    since_ms: Some(since_ms), ..
+                })) if now_ms.saturating_sub(since_ms) < STALE_LOCK_MS => None,
+                Err(error) => Some(format!("the last sweep has failed, so garbage stays: {error}")),
+            };
+    }
+}
+
+/// Deletes every upload of a partition that its bundles do not need, also those that deposed
+/// leaders were making. Returns the backups that still have some.
+pub(crate) async fn sweep_after_erasure(
+    core: &BrokerCore,
+    shard: &Shard,
+    at: TopicPartition,
+    turn: &PartitionTurn,
+) -> Result<Vec<String>, SweepError> {
+    let (store, cluster) = core.bucket()?;
+    let deadline = Instant::now() + PROPOSAL_TIME;
+    let waits = core.peer_ids().map(|node| async move {
+        core.consensus.await_uploads(node, at, deadline).await.map_err(|_| SweepError::Silent(node))
+    });
+    join_all(waits).await.into_iter().try_for_each(|ended| ended)?;
+    let sweep = Sweep { core, store, cluster };
+    let garbage = sweep.garbage_of(shard, at, turn).await?;
+    sweep.delete([(at, garbage)].into()).await
+}
+
+impl Sweep<'_> {
+    fn folder(&self, at: TopicPartition) -> PartitionFolder {
+        PartitionFolder { cluster: self.cluster, at }
+    }
+
+    /// Sweeps as much as it can, and returns the first failure.
+    async fn all(&self) -> Result<(), SweepError> {
+        claim::check(self.core, self.store, self.cluster, false).await?;
+        let (mut garbage, mut outcome) = (Garbage::new(), Ok(()));
+        for shard in self.core.led_shards() {
+            let tiered: Vec<TopicPartition> = shard.read(|state| {
+                let tiered = state.partitions().filter(|(_, view)| view.remote.is_some());
+                tiered.map(|(at, _)| at).collect()
+            });
+            for at in tiered {
+                let found = match self.core.turn_of(at).await {
+                    Some(turn) => self.garbage_of(&shard, at, &turn).await,
+                    None => Err(SweepError::Interrupted),
+                };
+                match found {
+                    Ok(uploads) => drop(garbage.insert(at, uploads)),
+                    Err(SweepError::Bucket(error)) if !error.is_damage() => {
+                        return Err(error.into());
+                    }
+                    Err(error) => outcome = outcome.and(Err(error)),
+                }
+            }
+        }
+        if self.core.serving(ShardId::CATALOG).is_ok() {
+            garbage.extend(self.garbage_of_deleted_topics().await?);
+        }
+        self.delete(garbage).await?;
+        outcome
+    }
+
+    /// Returns the uploads in a partition's folder, and their whole objects.
+    async fn list(
+        &self,
+        at: TopicPartition,
+    ) -> Result<(BTreeSet<UploadId>, BTreeSet<UploadedObject>), BucketError> {
+        let (folder, mut uploads, mut objects) =
+            (self.folder(at), BTreeSet::new(), BTreeSet::new());
+        let mut listing = self.store.bucket().list(&folder.name());
+        while let Some(listed) = listing.try_next().await? {
+            if let Some((upload, object)) = folder.parse_listed(&listed.name) {
+                uploads.insert(upload);
+                objects.extend(object);
+            }
+        }
+        Ok((uploads, objects))
+    }
+
+    /// During the turn, this node adds no bundle.
+    async fn garbage_of(
+        &self,
+        shard: &Shard,
+        at: TopicPartition,
+        _turn: &PartitionTurn,
+    ) -> Result<BTreeSet<UploadId>, SweepError> {
+        let named = || {
+            let bundles = shard.read(|state| Some(state.partition(at)?.remote?.bundles().clone()));
+            bundles.ok_or(SweepError::Interrupted)
+        };
+        let confirmed = shard.read_barrier(Instant::now() + PROPOSAL_TIME).await;
+        confirmed.map_err(|_| SweepError::Interrupted)?;
+        let before = named()?;
+        let (mut garbage, objects) = self.list(at).await?;
+        let mut lists = stream::iter(before.clone())
+            .map(|bundle| self.needed_by(at, bundle, &objects))
+            .buffer_unordered(AT_ONCE);
+        while let Some(needed) = lists.try_next().await? {
+            for object in needed {
+                garbage.remove(&object.upload);
+            }
+        }
+        if garbage.is_empty() || mutants::planted!("sweep-unfenced") {
+            return Ok(garbage);
+        }
+        let fence = Command::Tiering(TieringEntry { at, step: TieringStep::Fence });
+        let fenced = shard.propose(fence, Instant::now() + PROPOSAL_TIME).await;
+        let is_fenced = fenced.is_ok_and(|committed| committed.reply == Reply::Done);
+        // Bundles may have expired since the listing. Any other change may have named an upload.
+        let now = named()?;
+        let kept = before.iter().skip(before.len().saturating_sub(now.len()));
+        if is_fenced && kept.eq(&now) { Ok(garbage) } else { Err(SweepError::Interrupted) }
+    }
+
+    /// Returns the objects of a bundle. If one is missing, the state may be older than the bucket,
+    /// as after a recovery, and what looks like garbage may be the only copy of its records.
+    async fn needed_by(
+        &self,
+        at: TopicPartition,
+        bundle: Bundle,
+        listed: &BTreeSet<UploadedObject>,
+    ) -> Result<BTreeSet<UploadedObject>, BucketError> {
+        let list = self.store.download_list(self.folder(at), &bundle).await?;
+        if let Some(chunk) = list.chunks.iter().find(|chunk| !listed.contains(&chunk.object())) {
+            self.store.download_chunk(self.folder(at), &bundle, *chunk).await?;
+            let why =
+                "a listing lacks an object that exists: the store must be strongly consistent";
+            return Err(BucketError::new(BucketErrorKind::Misconfigured, why));
+        }
+        Ok(list.objects(&bundle))
+    }
+
+    /// A topic is in the catalog before its first upload, and its id never returns.
+    async fn garbage_of_deleted_topics(&self) -> Result<Garbage, SweepError> {
+        let names = self.store.bucket().list_folders(&names::topics(self.cluster)).await?;
+        let newest = self.core.catalog_barrier(Instant::now() + PROPOSAL_TIME).await;
+        newest.map_err(|_| SweepError::Interrupted)?;
+        let mut garbage = Garbage::new();
+        for folder in names.iter().filter_map(|name| PartitionFolder::parse(self.cluster, name)) {
+            if matches!(
+                self.core.catalog(|catalog| catalog.topic(folder.at.topic).is_none()),
+                Ok(true)
+            ) {
+                garbage.insert(folder.at, self.list(folder.at).await?.0);
+            }
+        }
+        Ok(garbage)
+    }
+
+    /// Deletes the garbage that no backup has, and returns the backups that have some.
+    async fn delete(&self, mut garbage: Garbage) -> Result<Vec<String>, SweepError> {
+        garbage.retain(|_, uploads| !uploads.is_empty());
+        if garbage.is_empty() || mutants::planted!("orphan-stays") {
+            return Ok(Vec::new());
+        }
+        let (mut holders, mut held) = (BTreeSet::new(), BTreeSet::new());
+        for backup in held_bundles(self.store.bucket(), self.cluster).await? {
+            for (at, bundle) in &backup.bundles {
+                let Some(uploads) = garbage.get(at) else { continue };
+                let objects = self.store.objects(self.folder(*at), bundle).await;
+                let unreadable = |error: BucketError| match error.is_damage() {
+                    true => SweepError::Unreadable(backup.backup.clone(), error),
+                    false => error.into(),
+                };
+                for object in objects.map_err(unreadable)? {
+                    if uploads.contains(&object.upload) {
+                        held.insert(object.upload);
+                        holders.insert(backup.backup.clone());
+                    }
+                }
+            }
+        }
+        claim::check(self.core, self.store, self.cluster, false).await?;
+        let mut uploads = Vec::new();
+        for (at, unnamed) in &garbage {
+            uploads.extend(unnamed.difference(&held).map(|id| self.folder(*at).upload(*id)));
+        }
+        let count = uploads.len();
+        let deletions = stream::iter(uploads).map(|folder| self.delete_folder(folder));
+        deletions.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+        if count > 0 {
+            mark!("orphans-swept");
+            tracing::info!(uploads = count, "deleted objects that nothing names");
+        }
+        Ok(holders.into_iter().collect())
+    }
+
+    async fn delete_folder(&self, folder: String) -> Result<(), BucketError> {
+        let listing = self.store.bucket().list(&folder).map_ok(|object| object.name);
+        let names: Vec<String> = listing.try_collect().await?;
+        for names in names.chunks(DELETED_AT_ONCE) {
+            self.store.bucket().delete(names).await?;
+        }
+        Ok(())
+    }
+}
