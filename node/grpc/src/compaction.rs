@@ -57,11 +57,13 @@ impl CompactionService for Api {
         let (_, at) = named.map_err(self.refused(&call))?;
         let erasure = KeyErasure { id: erasure_id(request.erasure_id)?, at, key: request.key };
         let progress = self.admin().erase_key(erasure, deadline).await;
-        let ErasureProgress { tombstone, pending } = progress.map_err(self.refused(&call))?;
+        let ErasureProgress { tombstone, pending, backups } =
+            progress.map_err(self.refused(&call))?;
         Ok(Response::new(v1::EraseKeyResponse {
             done: pending.is_none(),
             pending: pending.unwrap_or_default(),
             tombstone_offset: tombstone,
+            backups,
             ..Default::default()
         }))
     }

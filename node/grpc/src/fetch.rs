@@ -1,5 +1,6 @@
 //! The fetch service's long poll. Reads all positions once and, if there is too little data, waits
-//! for a high watermark to change and reads again. Never polls on a timer.
+//! for a high watermark to change or a download to end, and reads again. Never polls on a
+//! timer.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use waymark_node_broker::logs::{Batches, SharedLogs, Watermarks};
-use waymark_node_budget::{Account, Lease, POLL_CHECK, Pool};
+use waymark_node_budget::{Lease, POLL_CHECK, Pool};
 use waymark_proto::failure::Failure;
 use waymark_proto::v1;
 use waymark_proto::v1::fetch_service_server::FetchService;
@@ -22,6 +23,7 @@ use super::convert::fetch::{
 use super::fetch_stream;
 use super::frame::{FetchFrameBuilder, Fit, size_of_read};
 use super::read_consistency::{RequestedPosition, follower_rack, new_enough};
+use super::refusal::still_loading;
 use super::status::whole_call;
 use super::throttling::charge_consume;
 use super::{Api, draining_notice};
@@ -41,8 +43,7 @@ impl FetchService for Api {
         let rack = follower_rack(&request.rack, &asked);
         let until = call.deadline_within(Some(limits.max_wait));
         // The lease ends here, and the encoded response gets one of its own right away.
-        let frame =
-            poll(self.logs(), &call.account, &positions, rack.as_ref(), limits, until).await;
+        let frame = poll(self.logs(), &call, &positions, rack.as_ref(), limits, until).await;
         let notice = self.draining().is_cancelled().then(draining_notice);
         let mut answer = v1::FetchResponse { data: frame.data, notice, ..Default::default() };
         answer.throttle_ms = charge_consume(&self.guard, &answer);
@@ -63,16 +64,17 @@ impl FetchService for Api {
 }
 
 /// Returns once there is enough data, a position has failed, the deadline has passed, or others
-/// wait for the memory that the call holds.
+/// wait for the memory that the call holds. A fetch that needs the bucket for all its positions
+/// waits for it as for a disk, also past `until`.
 async fn poll(
     logs: &SharedLogs,
-    account: &Arc<Account>,
+    call: &CallContext,
     positions: &[RequestedPosition],
     rack: Option<&Arc<str>>,
     limits: FetchLimits,
     until: Instant,
 ) -> FetchFrameBuilder {
-    let mut check_at = Instant::now() + POLL_CHECK;
+    let (account, mut check_at) = (&call.account, Instant::now() + POLL_CHECK);
     loop {
         let mut lease = account.lease(Pool::Responses);
         let pass = pass(logs, &mut lease, positions, rack, limits).await;
@@ -81,14 +83,15 @@ async fn poll(
             || pass.lacks_memory
             || pass.has_skipped
             || pass.idle.is_empty();
+        let until = if pass.is_all_loading() { call.deadline } else { until };
         if enough || Instant::now() >= until {
-            return pass.frame;
+            return pass.finish();
         }
         let notifier = pass.idle.iter().map(|(at, seen)| logs.changed(*at, *seen));
         let mut changed = pin!(select_all(notifier));
         while timeout_at(until.min(check_at), &mut changed).await.is_err() {
             if until <= check_at || account.holds_others_up() {
-                return pass.frame;
+                return pass.finish();
             }
             check_at = Instant::now() + POLL_CHECK;
         }
@@ -100,7 +103,7 @@ struct Pass {
     failed: bool,
     lacks_memory: bool,
     has_skipped: bool,
-    /// Partitions that were read to their end, with their watermarks at that time.
+    /// Partitions that were read to their end or wait for the bucket, with their watermarks then.
     idle: Vec<(waymark_proto::ids::TopicPartition, Watermarks)>,
 }
 
@@ -145,6 +148,23 @@ async fn pass(
 }
 
 impl Pass {
+    fn is_all_loading(&self) -> bool {
+        let loading = self.idle.iter().filter(|(_, seen)| seen.download.is_some()).count();
+        loading > 0 && loading == self.frame.data.len()
+    }
+
+    fn finish(mut self) -> FetchFrameBuilder {
+        if self.is_all_loading() {
+            // The frame has room for entries, but not for so many messages.
+            let mut failure = still_loading();
+            for entry in &mut self.frame.data {
+                *entry = failed(entry.cursor, failure.clone());
+                failure.message.clear();
+            }
+        }
+        self.frame
+    }
+
     fn add(&mut self, cursor: i32, position: &RequestedPosition, read: Batches) {
         match self.frame.fits(size_of_read(&read)) {
             Fit::Yes => {

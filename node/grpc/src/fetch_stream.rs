@@ -284,12 +284,13 @@ impl FetchSession {
         read: waymark_node_broker::logs::Batches,
     ) {
         let (bytes, seen) = (read.bytes.len(), read.marks);
-        let caught_up = read.is_at_end();
+        // A cursor also parks until its records have come from the bucket.
+        let parks = read.is_at_end();
         let moved = read.next_offset != turn.position.offset || bytes > 0 || !turn.reported;
-        if !self.cursors.served(turn.cursor, bytes, read.next_offset, caught_up) {
+        if !self.cursors.served(turn.cursor, bytes, read.next_offset, parks) {
             return;
         }
-        if caught_up {
+        if parks {
             self.wait(turn.cursor, turn.position.at, seen);
         }
         // After a spurious wakeup, the cursor is reported only in an idle frame.

@@ -27,6 +27,7 @@ mod access;
 mod atomic_write;
 mod authentication;
 mod backup;
+mod bucket;
 mod budget;
 mod call;
 mod cluster;
@@ -86,6 +87,7 @@ use waymark_proto::v1;
 use waymark_proto::v1::access_service_server::AccessServiceServer;
 use waymark_proto::v1::atomic_write_service_server::AtomicWriteServiceServer;
 use waymark_proto::v1::backup_service_server::BackupServiceServer;
+use waymark_proto::v1::bucket_service_server::BucketServiceServer;
 use waymark_proto::v1::cluster_service_server::ClusterServiceServer;
 use waymark_proto::v1::compaction_service_server::CompactionServiceServer;
 use waymark_proto::v1::fetch_service_server::FetchServiceServer;
@@ -162,10 +164,11 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 16] = [
+pub const SERVICES: [&str; 17] = [
     "waymark.v1.AccessService",
     "waymark.v1.AtomicWriteService",
     "waymark.v1.BackupService",
+    "waymark.v1.BucketService",
     "waymark.v1.ClusterService",
     "waymark.v1.CompactionService",
     "waymark.v1.FetchService",
@@ -208,6 +211,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(AccessServiceServer))
         .add_service(served!(AtomicWriteServiceServer))
         .add_service(served!(BackupServiceServer))
+        .add_service(served!(BucketServiceServer))
         .add_service(served!(ClusterServiceServer))
         .add_service(served!(CompactionServiceServer))
         .add_service(served!(FetchServiceServer))

@@ -74,7 +74,7 @@ const IMPORT: Method = here("import_batches", true).charged(Rate::Produce);
 const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 87] = [
+const METHODS: [(&str, Method); 90] = [
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
@@ -89,6 +89,9 @@ const METHODS: [(&str, Method); 87] = [
     ("/waymark.v1.AtomicWriteService/Init", change("init_writer")),
     ("/waymark.v1.AtomicWriteService/Write", change("atomic_write").charged(Rate::Produce)),
     ("/waymark.v1.BackupService/ReadShard", here("read_shard", false).stream()),
+    ("/waymark.v1.BucketService/CheckBucket", here("check_bucket", false)),
+    ("/waymark.v1.BucketService/ClaimBucket", here("claim_bucket", true)),
+    ("/waymark.v1.BucketService/DescribeTiers", read("describe_tiers")),
     ("/waymark.v1.ClusterService/DescribeCluster", read("describe_cluster").on_cluster(Describe)),
     ("/waymark.v1.ClusterService/DescribeUpgrade", read("describe_upgrade").on_cluster(Describe)),
     ("/waymark.v1.ClusterService/FinalizeFeatures", change("finalize_features").on_cluster(Alter)),

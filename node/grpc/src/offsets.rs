@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Response, Status};
 use waymark_node_broker::admin::{Commits, Topic, WantedOffsets};
 use waymark_node_broker::limits::group_id;
@@ -21,7 +22,7 @@ use super::convert::offsets::{commit, commit_head, commit_item, committed, offse
 use super::convert::topics::topic_ref;
 use super::fan_out::{ask_leaders, list_offsets_elsewhere};
 use super::node_clients;
-use super::refusal::{missing, refuse};
+use super::refusal::{missing, refuse, still_loading};
 use super::status::whole_call;
 use super::topic_refs::bounded;
 
@@ -34,7 +35,8 @@ impl OffsetService for Api {
         let call = CallContext::of(&request);
         let queries = request.into_inner().queries;
         bounded(queries.len())?;
-        let mut answers = join_all(queries.iter().map(|query| self.found(query))).await;
+        let found = queries.iter().map(|query| self.found(query, call.deadline));
+        let mut answers = join_all(found).await;
         ask_leaders(self, &call, &queries, &mut answers, list_offsets_elsewhere).await?;
         Ok(Response::new(v1::ListOffsetsResponse { answers, ..Default::default() }))
     }
@@ -265,15 +267,22 @@ impl Api {
         Ok(answers.collect())
     }
 
-    pub(super) async fn found(&self, query: &v1::OffsetQuery) -> v1::OffsetAnswer {
+    pub(super) async fn found(
+        &self,
+        query: &v1::OffsetQuery,
+        deadline: Instant,
+    ) -> v1::OffsetAnswer {
         let found = async {
             let offset_spec = offset_spec(query)?;
             let epoch = optional("leader_epoch", query.leader_epoch)?;
             let (topic, at) = self.named_partition(query.topic.as_ref(), query.partition).await?;
-            let found = self
-                .admin()
-                .find_offset(at, offset_spec, isolation(query.isolation)?, epoch)
-                .await?;
+            let lookup =
+                self.admin().find_offset(at, offset_spec, isolation(query.isolation)?, epoch);
+            // A lookup that waits for the bucket must not take the other answers with it.
+            let found = match topic.is_tiered() {
+                true => timeout_at(deadline, lookup).await.map_err(|_| still_loading())??,
+                false => lookup.await?,
+            };
             let append_time_ms = match found.offset.filter(|_| query.with_append_time) {
                 Some(offset) => self.admin().append_time(at, offset).await?,
                 None => None,

@@ -32,7 +32,7 @@ use super::convert::records::{
 use super::convert::topics::topic_ref;
 use super::fan_out::ask_leaders;
 use super::node_clients;
-use super::refusal::{invalid, refuse};
+use super::refusal::{invalid, refuse, still_loading};
 use super::status::whole_call;
 use super::throttling::{charge_consume, throttle_ms};
 
@@ -42,6 +42,15 @@ const MAX_BYTES: usize = 16 << 20;
 const MAX_WAIT: Duration = Duration::from_secs(60);
 /// Maximum number of batches encoded or decoded concurrently: half the cores of a small machine.
 pub(super) const CODEC_PERMITS: usize = 2;
+
+/// How long a read waits.
+#[derive(Debug, Clone, Copy)]
+struct ReadWait {
+    /// For new records.
+    records: Instant,
+    /// For the bucket, after which the read fails. `None`: as for new records, and it ends empty.
+    download: Option<Instant>,
+}
 
 #[async_trait::async_trait]
 impl RecordService for Api {
@@ -91,7 +100,10 @@ impl RecordService for Api {
             let offset = count("offset", request.offset)?;
             let (topic, at) =
                 self.named_partition(request.topic.as_ref(), request.partition).await?;
-            let until = call.deadline_within(Some(wait));
+            let until = ReadWait {
+                records: call.deadline_within(Some(wait)),
+                download: Some(call.deadline),
+            };
             self.read_until(&call.account, &topic, at, offset, page, until).await
         };
         answer.await.map(Response::new).map_err(self.refused(&call))
@@ -114,8 +126,8 @@ impl RecordService for Api {
                 None => self.logs().marks(at).map_or(0, |marks| marks.last_stable_offset),
             };
             let page = Page { records: RECORDS, bytes: BYTES };
-            let first =
-                self.read_until(&call.account, &topic, at, from, page, Instant::now()).await?;
+            let at_once = ReadWait { records: Instant::now(), download: None };
+            let first = self.read_until(&call.account, &topic, at, from, page, at_once).await?;
             Ok::<_, Failure>((topic, at, first))
         };
         let (topic, at, first) = begun.await.map_err(self.refused(&call))?;
@@ -222,7 +234,7 @@ impl Api {
         at: TopicPartition,
         mut offset: i64,
         limits: Page,
-        until: Instant,
+        wait: ReadWait,
     ) -> Result<v1::ReadResponse, Failure> {
         loop {
             let read = ReadAt {
@@ -239,6 +251,13 @@ impl Api {
                 let marks = self.logs().marks(at).unwrap_or_default();
                 Batches { next_offset: offset, marks, ..Batches::default() }
             });
+            let is_loading = read.is_loading();
+            if let Some(until) = wait.download.filter(|_| is_loading) {
+                drop(lease);
+                let loaded = timeout_at(until, self.logs().changed(at, read.marks)).await;
+                loaded.ok().filter(|()| Instant::now() < until).ok_or_else(still_loading)?;
+                continue;
+            }
             let Batches { bytes, next_offset: next, marks: seen, .. } = read;
             let records = {
                 let _turn = self.codec.acquire().await;
@@ -255,19 +274,19 @@ impl Api {
                 throttle_ms: 0,
                 failure: None,
             };
-            if !answer.records.is_empty() || Instant::now() >= until {
+            if !answer.records.is_empty() || Instant::now() >= wait.records {
                 answer.throttle_ms = charge_consume(&self.guard, &answer);
                 return Ok(answer);
             }
             // These batches had no records for the caller: read past them before waiting.
             let has_more = next > offset && next < seen.last_stable_offset;
             // A read that found no memory has waited long enough.
-            if next == offset && next < seen.last_stable_offset {
+            if next == offset && next < seen.last_stable_offset && !is_loading {
                 return Ok(answer);
             }
             offset = next;
             drop(lease);
-            if !has_more && timeout_at(until, self.logs().changed(at, seen)).await.is_err() {
+            if !has_more && timeout_at(wait.records, self.logs().changed(at, seen)).await.is_err() {
                 return Ok(answer);
             }
         }
@@ -287,7 +306,7 @@ impl Api {
             return;
         }
         loop {
-            let until = Instant::now() + MAX_WAIT;
+            let until = ReadWait { records: Instant::now() + MAX_WAIT, download: None };
             let read = async {
                 self.guard.until_paid(Rate::Consume).await;
                 self.read_until(out.account(), &topic, at, next, page, until).await

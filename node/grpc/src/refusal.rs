@@ -27,6 +27,13 @@ pub(super) fn unsupported(what: impl Into<String>) -> Failure {
     refuse(FailureCode::Unsupported, what)
 }
 
+/// The failure of a read that has waited in vain. An empty answer could pass for the log's end.
+pub(super) fn still_loading() -> Failure {
+    let why = "the records are in the bucket, which has not delivered them in time: try again, and \
+               see `waymark cluster health`";
+    refuse(FailureCode::Overloaded, why)
+}
+
 /// Returns the failure for a request that exceeds a limit.
 pub(super) fn too_large(what: &str, limit: usize) -> Failure {
     let message = format!("{what}: at most {limit}");

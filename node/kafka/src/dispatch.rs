@@ -124,6 +124,15 @@ impl KafkaService {
                 Ok(async move { Ok(Some(this.describe_share_offsets(wanted, version).await)) }
                     .boxed())
             }
+            ApiKey::ListOffsets => {
+                // The library lacks version 11, which only allows one more special timestamp.
+                let layout = version.min(10);
+                let asked = request.read_as(layout).await?;
+                let answering = async move {
+                    encoded(&this.list_offsets(asked, version).await, layout).map(Some)
+                };
+                Ok(answering.boxed())
+            }
             ApiKey::Metadata => {
                 let (asked, next) = (request.read().await?, request.next);
                 Ok(async move { this.metadata(asked, version, next).await.map(Some) }.boxed())
@@ -256,7 +265,6 @@ impl KafkaService {
             }};
         }
         match request.key {
-            ApiKey::ListOffsets => answered!(list_offsets),
             ApiKey::OffsetForLeaderEpoch => answered!(epoch_ends),
             ApiKey::ListTransactions => answered!(list_transactions),
             ApiKey::DescribeTransactions => answered!(describe_transactions),

@@ -100,6 +100,7 @@ impl FetchedPartition {
 
     pub(super) fn refused(index: i32, error_code: i16) -> Self {
         let nowhere = Watermarks {
+            download: None,
             log_start: -1,
             high_watermark: -1,
             last_stable_offset: -1,

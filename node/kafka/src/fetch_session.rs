@@ -370,6 +370,7 @@ mod tests {
         begun(&mut session, &[4]);
         let at = |high_watermark, records| {
             let marks = Watermarks {
+                download: None,
                 log_start: 0,
                 high_watermark,
                 last_stable_offset: high_watermark,

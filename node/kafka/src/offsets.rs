@@ -1,5 +1,7 @@
 //! Looks up offsets by position, time and leader epoch, and deletes records up to an offset.
 
+use std::pin::pin;
+
 use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
@@ -15,12 +17,13 @@ use kafka_protocol::messages::{
     DeleteRecordsRequest, DeleteRecordsResponse, ListOffsetsRequest, ListOffsetsResponse,
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TopicName,
 };
-use waymark_node_broker::admin::OffsetSpec;
+use tokio::time::{Instant, timeout_at};
+use waymark_node_broker::admin::{FoundOffset, NamedTopic, OffsetSpec};
 use waymark_node_broker::logs::Isolation;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
-use super::error_codes::{Family, UNSUPPORTED_VERSION, code_of};
+use super::error_codes::{Family, REQUEST_TIMED_OUT, UNSUPPORTED_VERSION, code_of};
 use super::turns::{in_turns, topics_in_turns};
 use super::{KafkaService, deadline};
 
@@ -31,8 +34,22 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
+/// First versions with the last two.
+const WITH_LATEST_TIERED: i16 = 9;
+const WITH_PENDING_UPLOAD: i16 = 11;
 /// The offset that makes `DeleteRecords` delete all records.
 const HIGH_WATERMARK: i64 = -1;
+
+/// What the lookups of one request share.
+#[derive(Debug, Clone, Copy)]
+struct LookupOptions {
+    version: i16,
+    isolation: Isolation,
+    /// As in Kafka, it bounds only the wait for the bucket.
+    deadline: Instant,
+}
 
 impl KafkaService {
     pub(super) async fn list_offsets(
@@ -41,10 +58,11 @@ impl KafkaService {
         version: i16,
     ) -> ListOffsetsResponse {
         let sizes = asked.topics.iter().map(|topic| topic.partitions.len()).collect();
-        let isolation = isolation(asked.isolation_level);
+        let (isolation, deadline) = (isolation(asked.isolation_level), deadline(asked.timeout_ms));
+        let options = LookupOptions { version, isolation, deadline };
         let topics = asked.topics.into_iter().map(async |topic| {
             let partitions = topic.partitions.iter();
-            let found = partitions.map(|it| self.offset_of(&topic.name, it, isolation, version));
+            let found = partitions.map(|partition| self.offset_of(&topic.name, partition, options));
             ListOffsetsTopicResponse::default()
                 .with_partitions(in_turns(found).await)
                 .with_name(topic.name.clone())
@@ -56,25 +74,31 @@ impl KafkaService {
         &self,
         topic: &TopicName,
         asked: &ListOffsetsPartition,
-        isolation: Isolation,
-        version: i16,
+        options: LookupOptions,
     ) -> ListOffsetsPartitionResponse {
+        let version = options.version;
         let answer =
             ListOffsetsPartitionResponse::default().with_partition_index(asked.partition_index);
         let spec = match asked.timestamp {
             LATEST => OffsetSpec::Latest,
-            EARLIEST | EARLIEST_LOCAL => OffsetSpec::Earliest,
+            EARLIEST => OffsetSpec::Earliest,
             MAX_TIMESTAMP => OffsetSpec::MaxTimestamp,
+            EARLIEST_LOCAL => OffsetSpec::EarliestLocal,
+            LATEST_TIERED if version >= WITH_LATEST_TIERED => OffsetSpec::LatestTiered,
+            EARLIEST_PENDING_UPLOAD if version >= WITH_PENDING_UPLOAD => {
+                OffsetSpec::EarliestPendingUpload
+            }
             // These are positions of newer versions. As times, they would find the first record.
             ..EARLIEST_LOCAL => return answer.with_error_code(UNSUPPORTED_VERSION),
             time => OffsetSpec::AtTime(time),
         };
         let found = async {
             let at = self.partition_of(topic, asked.partition_index).await?;
-            self.admin().find_offset(at, spec, isolation, known(asked.current_leader_epoch)).await
+            self.find_in_time(at, spec, known(asked.current_leader_epoch), options).await
         };
         match found.await {
-            Ok(found) => {
+            Ok(None) => answer.with_error_code(REQUEST_TIMED_OUT),
+            Ok(Some(found)) => {
                 let epoch = found.leader_epoch.filter(|_| version >= EPOCHS);
                 answer
                     .with_offset(found.offset.unwrap_or(-1))
@@ -83,6 +107,27 @@ impl KafkaService {
             }
             Err(failure) => answer.with_error_code(code_of(&failure, Family::Offsets)),
         }
+    }
+
+    /// Returns `None` if a search by time in a tiered topic misses the deadline.
+    async fn find_in_time(
+        &self,
+        at: TopicPartition,
+        spec: OffsetSpec,
+        leader_epoch: Option<i32>,
+        options: LookupOptions,
+    ) -> Result<Option<FoundOffset>, Failure> {
+        let mut lookup = pin!(self.admin().find_offset(at, spec, options.isolation, leader_epoch));
+        if matches!(spec, OffsetSpec::AtTime(_) | OffsetSpec::MaxTimestamp) {
+            if let Ok(found) = timeout_at(options.deadline, &mut lookup).await {
+                return found.map(Some);
+            }
+            let named = NamedTopic { name: None, id: Some(at.topic) };
+            if self.admin().topic(&named).await?.is_tiered() {
+                return Ok(None);
+            }
+        }
+        lookup.await.map(Some)
     }
 
     pub(super) async fn epoch_ends(

@@ -38,7 +38,7 @@ const fn served(key: ApiKey, least: i16, most: i16) -> Served {
 const TABLE: [Served; 58] = [
     served(ApiKey::Produce, 0, 13),
     served(ApiKey::Fetch, 4, 16),
-    served(ApiKey::ListOffsets, 1, 8),
+    served(ApiKey::ListOffsets, 1, 11),
     served(ApiKey::Metadata, 0, 13),
     served(ApiKey::OffsetCommit, 2, 9),
     served(ApiKey::OffsetFetch, 1, 9),
@@ -228,9 +228,13 @@ mod tests {
 
     #[test]
     fn the_library_reads_every_version_that_clients_are_told() {
-        // `share` reads the newest version of these as the one before.
-        let ahead =
-            [ApiKey::ShareFetch, ApiKey::ShareAcknowledge, ApiKey::DescribeShareGroupOffsets];
+        // The newest version of these is read as the one before.
+        let ahead = [
+            ApiKey::ListOffsets,
+            ApiKey::ShareFetch,
+            ApiKey::ShareAcknowledge,
+            ApiKey::DescribeShareGroupOffsets,
+        ];
         for row in &TABLE {
             let (known, served) = (row.key.valid_versions(), row.versions());
             let most = row.most - i16::from(ahead.contains(&row.key));

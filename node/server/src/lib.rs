@@ -3,6 +3,7 @@
 //! runs on a real machine and under simulation.
 
 mod address_check;
+mod bucket;
 mod health;
 mod issuer_keys;
 mod listener;
@@ -21,6 +22,7 @@ use std::io;
 use std::pin::Pin;
 use std::time::Duration;
 
+pub use bucket::{open_bucket, open_bucket_with};
 use futures::Stream;
 use futures::future::BoxFuture;
 pub use metrics::ProcessUsage;

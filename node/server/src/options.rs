@@ -144,6 +144,7 @@ pub(super) fn broker(config: &Config) -> BrokerOptions {
 pub(super) fn consensus(config: &Config) -> ConsensusOptions {
     ConsensusOptions {
         settings: config.consensus.clone(),
+        bucket: config.bucket.clone(),
         cluster: config.cluster.clone(),
         room: config.into(),
         network: config.network.clone().into(),

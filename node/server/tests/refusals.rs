@@ -51,6 +51,7 @@ fn settings(node: u32) -> Config {
 
 async fn start(disk: &SimDisk, node: u32) -> Result<RunningNode, NodeError> {
     let env = Env {
+        bucket: None,
         compute: Compute::Threads,
         clock: Arc::new(SystemClock),
         random: Arc::new(Random::seeded(node.into())),

@@ -3,6 +3,7 @@
 
 mod admin;
 mod backup;
+mod bucket;
 mod metrics;
 mod mirror;
 mod nodes;
@@ -71,6 +72,7 @@ struct Contents {
     isolated: bool,
     reads: usize,
     stalls_reads: bool,
+    is_tiered: bool,
 }
 
 #[derive(Debug)]
@@ -229,6 +231,10 @@ impl RecordLogs for Fake {
             drop(contents);
             return Err(self.misplaced(FailureCode::NotLeader));
         };
+        if log.marks.download.is_some() {
+            let (next_offset, marks) = (read.offset, log.marks);
+            return Ok(Batches { next_offset, marks, is_blocked: true, ..Batches::default() });
+        }
         let end = log.marks.high_watermark;
         let next_of = |index: usize| log.batches.get(index + 1).map_or(end, |(base, _)| *base);
         let (mut bytes, mut next_offset) = (BytesMut::new(), read.offset);

@@ -158,7 +158,7 @@ fn added(add: &v1::CursorAdd) -> Result<Position, Failure> {
 
 /// Builds a cursor's entry from the batches read.
 pub(crate) fn data(cursor: i32, read: Batches) -> v1::CursorData {
-    let caught_up = read.is_at_end();
+    let caught_up = read.is_at_end() && !read.is_loading();
     let aborted = |(producer_id, first_offset)| v1::AbortedRange {
         producer_id: Some(producer_id),
         first_offset: Some(first_offset),

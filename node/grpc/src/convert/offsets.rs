@@ -11,7 +11,7 @@ use waymark_proto::v1;
 
 use super::fields::{count, known, optional, partition, topic_id};
 use crate::convert::topics::id_bytes;
-use crate::refusal::{invalid, missing, refuse, too_large, unsupported};
+use crate::refusal::{invalid, missing, refuse, too_large};
 
 /// Maximum number of partitions per commit.
 pub(crate) const MAX_PARTITIONS: usize = 10_000;
@@ -26,12 +26,12 @@ pub(crate) const MAX_NOTE: usize = 1_024;
 /// Parses the kind of offset that a query asks for.
 pub(crate) fn offset_spec(query: &v1::OffsetQuery) -> Result<OffsetSpec, Failure> {
     match known("spec", query.spec)? {
-        // Nothing is tiered, so everything is local.
-        v1::OffsetSpec::Earliest | v1::OffsetSpec::EarliestLocal => Ok(OffsetSpec::Earliest),
+        v1::OffsetSpec::Earliest => Ok(OffsetSpec::Earliest),
+        v1::OffsetSpec::EarliestLocal => Ok(OffsetSpec::EarliestLocal),
         v1::OffsetSpec::Latest => Ok(OffsetSpec::Latest),
         v1::OffsetSpec::AtTime => Ok(OffsetSpec::AtTime(count("time_ms", query.time_ms)?)),
         v1::OffsetSpec::MaxTimestamp => Ok(OffsetSpec::MaxTimestamp),
-        v1::OffsetSpec::LatestTiered => Err(unsupported("spec: nothing is tiered")),
+        v1::OffsetSpec::LatestTiered => Ok(OffsetSpec::LatestTiered),
         v1::OffsetSpec::Unspecified => Err(missing("spec")),
     }
 }

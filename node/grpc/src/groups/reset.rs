@@ -238,7 +238,8 @@ impl Api {
                 queries.push(query(target, v1::OffsetSpec::AtTime, Some(time_ms)));
             }
         }
-        let mut answers = join_all(queries.iter().map(|query| self.found(query))).await;
+        let found = queries.iter().map(|query| self.found(query, call.deadline));
+        let mut answers = join_all(found).await;
         ask_other_leaders(self, call, &queries, &mut answers, list_offsets_elsewhere).await;
         let mut answers = answers.into_iter().map(offset_of);
         let mut next = || answers.next().unwrap_or(Ok(None));

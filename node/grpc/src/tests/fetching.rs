@@ -13,7 +13,7 @@ use waymark_proto::v1::fetch_service_client::FetchServiceClient;
 
 use super::network::{Served, TestNetwork};
 
-fn position(partition: i32, offset: i64) -> v1::FetchPosition {
+pub(super) fn position(partition: i32, offset: i64) -> v1::FetchPosition {
     v1::FetchPosition {
         topic_id: Bytes::copy_from_slice(&TOPIC.0),
         partition: Some(partition),
@@ -22,7 +22,7 @@ fn position(partition: i32, offset: i64) -> v1::FetchPosition {
     }
 }
 
-fn add(cursor: i32, partition: i32, offset: i64) -> v1::CursorAdd {
+pub(super) fn add(cursor: i32, partition: i32, offset: i64) -> v1::CursorAdd {
     let position = Some(position(partition, offset));
     v1::CursorAdd { cursor, position, ..v1::CursorAdd::default() }
 }
@@ -31,7 +31,7 @@ fn sized(bytes: usize) -> Bytes {
     Bytes::from(vec![1; bytes])
 }
 
-fn polling(positions: Vec<v1::FetchPosition>) -> v1::FetchRequest {
+pub(super) fn polling(positions: Vec<v1::FetchPosition>) -> v1::FetchRequest {
     v1::FetchRequest { positions, ..v1::FetchRequest::default() }
 }
 
@@ -46,7 +46,7 @@ fn put_later(node: &Served, delay_ms: u64, partitions: Vec<i32>) {
     });
 }
 
-async fn fetch(node: &Served, request: v1::FetchRequest) -> Vec<v1::CursorData> {
+pub(super) async fn fetch(node: &Served, request: v1::FetchRequest) -> Vec<v1::CursorData> {
     let answer = FetchServiceClient::new(node.channel.clone()).fetch(request).await;
     answer.expect("an answer").into_inner().data
 }
@@ -123,18 +123,18 @@ async fn the_first_batch_is_whole_and_one_that_never_fits_says_what_it_needs() {
     assert_eq!(data[0].batches.len(), 3_000, "what it was told was true");
 }
 
-fn reading(add: Vec<v1::CursorAdd>, credit_bytes: i64) -> v1::FetchControl {
+pub(super) fn reading(add: Vec<v1::CursorAdd>, credit_bytes: i64) -> v1::FetchControl {
     v1::FetchControl { add, credit_bytes, ..v1::FetchControl::default() }
 }
 
 /// A fetch stream and the sender of its control messages.
-struct Stream {
+pub(super) struct Stream {
     controls: mpsc::Sender<v1::FetchControl>,
     frames: Streaming<v1::FetchFrame>,
 }
 
 impl Stream {
-    async fn open(node: &Served, first: v1::FetchControl) -> Self {
+    pub(super) async fn open(node: &Served, first: v1::FetchControl) -> Self {
         let (controls, waiting) = mpsc::channel(16);
         controls.send(first).await.expect("room");
         let mut client = FetchServiceClient::new(node.channel.clone());
@@ -146,7 +146,7 @@ impl Stream {
         self.controls.send(control).await.expect("an open stream");
     }
 
-    async fn frame(&mut self) -> v1::FetchFrame {
+    pub(super) async fn frame(&mut self) -> v1::FetchFrame {
         self.frames.message().await.expect("a good stream").expect("a frame")
     }
 

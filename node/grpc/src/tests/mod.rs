@@ -7,6 +7,7 @@ mod memory;
 mod network;
 mod producing;
 mod relaying;
+mod tiers;
 
 fn code_of(status: &tonic::Status) -> Option<i32> {
     status.metadata().get("waymark-code")?.to_str().ok()?.parse().ok()

@@ -1,6 +1,7 @@
 //! Tests Kafka's protocol from the client's side, frame by frame, over in-memory streams.
 
 mod memory;
+mod tiers;
 
 use std::collections::BTreeMap;
 use std::io;

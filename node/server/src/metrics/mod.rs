@@ -14,6 +14,7 @@
 //! | `groups` | consumer groups coordinated here: lag, members |
 //! | `transactions` | transactions coordinated here |
 //! | `storage` | journal, segments, checkpoints |
+//! | `bucket` | tiered partitions, and the use of the bucket |
 //! | `raft` | replicas and their followers |
 //!
 //! Each group of families is a file with a `write` function, listed in [`GROUPS`]. A new family
@@ -22,6 +23,7 @@
 //! The number of series is bounded by the local partitions, topics, shards, peers and failure
 //! codes. Consumer group series have a fixed limit.
 
+mod bucket;
 mod endpoint;
 mod family;
 mod groups;
@@ -83,7 +85,7 @@ pub(super) struct Sources {
 type FamilyGroup = fn(&Scrape, &mut MetricsPage<'_>) -> fmt::Result;
 
 /// The family groups, in output order.
-const GROUPS: [FamilyGroup; 9] = [
+const GROUPS: [FamilyGroup; 10] = [
     process::write,
     partitions::write,
     requests::write,
@@ -92,5 +94,6 @@ const GROUPS: [FamilyGroup; 9] = [
     groups::write,
     transactions::write,
     storage::write,
+    bucket::write,
     raft::write,
 ];

@@ -28,8 +28,11 @@ use super::{Fake, TOPIC, at, not_here, orders};
 impl TopicAdmin for Fake {
     async fn topic(&self, named: &NamedTopic) -> Result<Topic, Failure> {
         let created = self.contents.lock().created.clone();
-        let topic =
+        let mut topic =
             created.filter(|topic| named.name.as_ref() == Some(&topic.name)).unwrap_or_else(orders);
+        if self.contents.lock().is_tiered {
+            topic.configs.insert("remote.storage.enable".to_owned(), "true".to_owned());
+        }
         let same_name = named.name.as_ref().is_none_or(|name| *name == topic.name);
         if same_name && named.id.is_none_or(|id| id == topic.id) {
             Ok(topic)
@@ -102,16 +105,16 @@ impl OffsetAdmin for Fake {
     async fn find_offset(
         &self,
         at: TopicPartition,
-        _: OffsetSpec,
+        spec: OffsetSpec,
         _: Isolation,
         _: Option<i32>,
     ) -> Result<FoundOffset, Failure> {
-        match self.marks(at) {
-            Some(marks) => {
-                Ok(FoundOffset { offset: Some(marks.high_watermark), ..FoundOffset::default() })
-            }
-            None => Err(self.misplaced(FailureCode::NotLeader)),
+        let marks = self.marks(at).ok_or_else(|| self.misplaced(FailureCode::NotLeader))?;
+        if matches!(spec, OffsetSpec::AtTime(_)) && marks.download.is_some() {
+            self.changed(at, marks).await;
         }
+        let offset = marks.high_watermark - i64::from(spec == OffsetSpec::LatestTiered);
+        Ok(FoundOffset { offset: Some(offset), ..FoundOffset::default() })
     }
 
     async fn append_time(&self, _: TopicPartition, _: i64) -> Result<Option<i64>, Failure> {

@@ -102,6 +102,7 @@ impl NodeFixture {
         );
         let config = Config::parse(&settings, []).expect("legal settings");
         let env = Env {
+            bucket: None,
             compute: Compute::Threads,
             clock: Arc::new(clock),
             random: Arc::new(Random::from_os()),

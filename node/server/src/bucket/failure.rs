@@ -1,0 +1,251 @@
+//! Says why an exchange with a store has failed, and what cures it. Stores repeat key ids and
+//! signatures in their errors, and a URL may hold a token. So a failure keeps only the server's
+//! address, the status, and the store's code for the error.
+
+use std::error::Error;
+use std::io;
+
+use http::StatusCode;
+use http::response::Parts;
+use waymark_node_config::Cloud;
+use waymark_node_storage::bucket::BucketErrorKind as Kind;
+use waymark_proto::tls::TlsError;
+
+/// What a request does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BucketAction {
+    Read,
+    Write,
+    /// A put that must not replace an object.
+    Create,
+    Copy,
+    List,
+    Delete,
+}
+
+impl BucketAction {
+    pub(super) fn verb(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write | Self::Create => "write",
+            Self::Copy => "copy",
+            Self::List => "list",
+            Self::Delete => "delete",
+        }
+    }
+
+    /// Returns the cloud's name for what a key needs.
+    fn right(self, cloud: Cloud) -> &'static str {
+        match (cloud, self) {
+            // Without the second one, S3 denies the read of a missing object.
+            (Cloud::S3, Self::Read) => "s3:GetObject and s3:ListBucket",
+            (Cloud::S3, Self::Write | Self::Create) => "s3:PutObject",
+            (Cloud::S3, Self::Copy) => "s3:GetObject and s3:PutObject",
+            (Cloud::S3, Self::List) => "s3:ListBucket",
+            (Cloud::S3, Self::Delete) => "s3:DeleteObject",
+            (Cloud::Google, _) => "the role Storage Object User",
+            (Cloud::Azure, _) => "the role Storage Blob Data Contributor",
+        }
+    }
+}
+
+/// An answer other than success.
+#[derive(Debug, Clone)]
+pub(super) struct StoreRefusal {
+    pub(super) status: StatusCode,
+    /// The store's name for the error, or nothing.
+    code: String,
+    /// The bucket's region, if the store says it.
+    region: Option<String>,
+}
+
+/// A failed exchange with the server at `address`.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{address} {cause}")]
+pub(super) struct ExchangeFailure {
+    pub(super) address: String,
+    pub(super) cause: ExchangeCause,
+}
+
+/// What has gone wrong, as the rest of a sentence about the server.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(super) enum ExchangeCause {
+    #[error("cannot be reached ({0})")]
+    Unreachable(String),
+    #[error("has broken off the connection")]
+    Broken,
+    #[error("does not speak TLS")]
+    NoTls,
+    #[error("is not trusted: {0}")]
+    Untrusted(String),
+    #[error("would get keys in plaintext")]
+    NeedsTls,
+    #[error("does not answer as an object store does")]
+    NoStore,
+    #[error("has not finished the copy")]
+    PendingCopy,
+    #[error("answers {}", format!("{} {}", .0.status.as_u16(), .0.reason()))]
+    Refused(StoreRefusal),
+}
+
+impl ExchangeCause {
+    /// Explains a failure to connect.
+    pub(super) fn of_connecting(error: &io::Error) -> Self {
+        match TlsError::within(error) {
+            Some(tls) if tls.is_plaintext_answer() => Self::NoTls,
+            // The sentence is about a node, and ends with a cure for nodes.
+            Some(tls) => {
+                let cause = tls.message().split(": ").next().unwrap_or_default();
+                Self::Untrusted(cause.replace("the node's", "its"))
+            }
+            None => Self::Unreachable(error.to_string()),
+        }
+    }
+}
+
+/// Returns a code or a region, unless the text is too odd to be one.
+fn word(text: &str) -> Option<String> {
+    let is_word = text.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
+    (is_word && (1..=64).contains(&text.len())).then(|| text.to_owned())
+}
+
+impl StoreRefusal {
+    pub(super) fn read(head: &Parts, body: &[u8]) -> Self {
+        let body = String::from_utf8_lossy(body);
+        let header = |name: &str| word(head.headers.get(name)?.to_str().ok()?);
+        let element = |start: &str| word(body.split_once(start)?.1.split_once('<')?.0);
+        Self {
+            status: head.status,
+            code: header("x-ms-error-code").or_else(|| element("<Code>")).unwrap_or_default(),
+            region: header("x-amz-bucket-region").or_else(|| element("<Region>")),
+        }
+    }
+
+    fn reason(&self) -> &str {
+        match self.code.as_str() {
+            "" => self.status.canonical_reason().unwrap_or_default(),
+            code => code,
+        }
+    }
+
+    fn diagnose(&self, action: BucketAction, cloud: Cloud) -> (Kind, String) {
+        let (status, code) = (self.status.as_u16(), self.code.as_str());
+        let (kind, advice) = match (status, code) {
+            (_, "NoSuchBucket" | "ContainerNotFound" | "InvalidBucketName") => {
+                (Kind::Misconfigured, "there is no such bucket: create it, or correct bucket.url")
+            }
+            // Any web server answers 404, so only a store's own word means a missing object.
+            (404, "NoSuchKey" | "BlobNotFound" | "CannotVerifyCopySource") => {
+                (Kind::NotFound, "there is no such object")
+            }
+            (304 | 412, _) | (409, "BlobAlreadyExists") if action == BucketAction::Create => {
+                (Kind::Exists, "the object exists")
+            }
+            (416, _) => (Kind::Damaged, "the object is too short"),
+            (_, "PermanentRedirect" | "TemporaryRedirect" | "AuthorizationHeaderMalformed")
+            | (_, "IllegalLocationConstraintException" | "InvalidRegion") => {
+                return (Kind::Misconfigured, self.region_advice());
+            }
+            (300..=399, _) if self.region.is_some() => {
+                return (Kind::Misconfigured, self.region_advice());
+            }
+            (_, "RequestTimeTooSkewed") => {
+                (Kind::Misconfigured, "its clock differs from this machine's: set the clocks")
+            }
+            (_, "InvalidObjectState" | "BlobArchived") => (
+                Kind::Misconfigured,
+                "the object is archived: bring it back, and remove the bucket's lifecycle rule",
+            ),
+            (401, _)
+            | (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "AuthenticationFailed")
+            | (_, "ExpiredToken" | "InvalidToken" | "InvalidSecurity") => {
+                (Kind::Denied, "the key is wrong or has expired: give the node a valid key")
+            }
+            (403, _) => return (Kind::Denied, missing_right(action, cloud)),
+            (501, _) => (Kind::Misconfigured, "the store lacks this request: use another store"),
+            (408 | 409 | 429 | 500.., _) | (_, "RequestTimeout" | "IncompleteBody") => {
+                (Kind::Unavailable, "the store is failing or busy: check it if this lasts")
+            }
+            _ => (Kind::Misconfigured, CHECK_ENDPOINT),
+        };
+        (kind, advice.to_owned())
+    }
+
+    fn region_advice(&self) -> String {
+        let region = self.region.as_deref().unwrap_or("the bucket's region");
+        format!("the region is wrong: set bucket.region to {region}")
+    }
+}
+
+const CHECK_ENDPOINT: &str = "check that bucket.endpoint has the scheme, host and port of the \
+                              store's API, and that bucket.url names its protocol";
+
+fn missing_right(action: BucketAction, cloud: Cloud) -> String {
+    format!("the key lacks the right to {}: grant it {}", action.verb(), action.right(cloud))
+}
+
+/// Returns the failed exchange behind an error of the library.
+pub(super) fn exchange_in(error: &object_store::Error) -> Option<&ExchangeFailure> {
+    let first: &(dyn Error + 'static) = error;
+    std::iter::successors(Some(first), |&error| error.source())
+        .find_map(|error| error.downcast_ref())
+}
+
+/// Returns the class of an error, and its cause and cure. Never repeats the library's text.
+pub(super) fn diagnose(
+    error: &object_store::Error,
+    action: BucketAction,
+    cloud: Cloud,
+) -> (Kind, String) {
+    let Some(failure) = exchange_in(error) else { return diagnose_answer(error, action, cloud) };
+    let (kind, advice) = match &failure.cause {
+        ExchangeCause::Refused(refusal) => {
+            let (kind, advice) = refusal.diagnose(action, cloud);
+            return (kind, format!("{failure}: {advice}"));
+        }
+        ExchangeCause::Unreachable(_) | ExchangeCause::Broken => {
+            (Kind::Unavailable, "check that the store runs, the network, and bucket.endpoint")
+        }
+        ExchangeCause::PendingCopy => (Kind::Unavailable, "try again later"),
+        ExchangeCause::NoTls => {
+            (Kind::Misconfigured, "correct the port of bucket.endpoint, or begin it with http://")
+        }
+        ExchangeCause::Untrusted(_) => (
+            Kind::Misconfigured,
+            "bucket.endpoint must name a host of a valid certificate, and bucket.ca_file its CA",
+        ),
+        ExchangeCause::NeedsTls => (Kind::Misconfigured, "begin its URL with https://"),
+        ExchangeCause::NoStore => (Kind::Misconfigured, CHECK_ENDPOINT),
+    };
+    (kind, format!("{failure}: {advice}"))
+}
+
+/// Explains an error in an answer whose status was a success. The library has only text for those.
+fn diagnose_answer(
+    error: &object_store::Error,
+    action: BucketAction,
+    cloud: Cloud,
+) -> (Kind, String) {
+    let text = error.to_string();
+    let of_one_object = text.rsplit_once("(code: ").and_then(|(_, code)| code.strip_suffix(')'));
+    let busy = ["InternalError", "SlowDown"].into_iter().find(|code| text.contains(code));
+    match (error, of_one_object.or(busy).and_then(word)) {
+        (object_store::Error::NotFound { .. }, _) => {
+            (Kind::NotFound, "there is no such object".to_owned())
+        }
+        (object_store::Error::InvalidPath { .. }, _) => {
+            let why = "a name has an empty part, or a control character: remove that object";
+            (Kind::Misconfigured, why.to_owned())
+        }
+        (_, Some(code)) if ["AccessDenied", "403"].contains(&code.as_str()) => {
+            (Kind::Denied, missing_right(action, cloud))
+        }
+        (_, Some(code)) => {
+            (Kind::Unavailable, format!("the store answers {code}: check it if this lasts"))
+        }
+        (_, None) => (
+            Kind::Misconfigured,
+            format!("the server does not answer as an object store does: {CHECK_ENDPOINT}"),
+        ),
+    }
+}

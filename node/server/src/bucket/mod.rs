@@ -1,0 +1,56 @@
+//! Opens the bucket that the settings name. `object_store` speaks the clouds' protocols, and
+//! nothing outside this folder uses it.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `cloud` | the requests of the trait `Bucket`, on threads of their own |
+//! | `stores` | each cloud's server, and where its keys come from |
+//! | `connections` | HTTP and TLS, idle connections, and retries |
+//! | `failure` | why an exchange has failed, without any secret, and what cures it |
+
+mod cloud;
+mod connections;
+mod failure;
+mod stores;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use waymark_node_config::{BucketLocation, BucketSection, Config};
+use waymark_node_storage::bucket::{Bucket, BucketError, BucketErrorKind, FolderBucket};
+use waymark_proto::transport::{Dial, TcpDial};
+
+use self::cloud::CloudBucket;
+use self::stores::StoreSettings;
+
+/// Returns the bucket of `bucket.url`, if there is one, with the keys in this process's variables.
+/// Sends no request and reads no file: a missing key or bucket is the error of each request.
+///
+/// # Errors
+/// If the URL is malformed, or the system gives no thread.
+pub fn open_bucket(config: &Config) -> Result<Option<Arc<dyn Bucket>>, BucketError> {
+    let variables = std::env::vars_os().filter_map(|(name, value)| {
+        Some((name.into_string().ok()?, value.to_string_lossy().into_owned()))
+    });
+    open_bucket_with(&config.bucket, variables.collect(), Arc::new(TcpDial))
+}
+
+/// Like [`open_bucket`], with these variables and this way to the network.
+///
+/// # Errors
+/// As [`open_bucket`].
+pub fn open_bucket_with(
+    settings: &BucketSection,
+    variables: BTreeMap<String, String>,
+    dial: Arc<dyn Dial>,
+) -> Result<Option<Arc<dyn Bucket>>, BucketError> {
+    let malformed = |why| BucketError::new(BucketErrorKind::Misconfigured, why);
+    Ok(match settings.location().map_err(malformed)? {
+        None => None,
+        Some(BucketLocation::Folder(root)) => Some(Arc::new(FolderBucket::new(root))),
+        Some(BucketLocation::Cloud { cloud, name, prefix }) => {
+            let store = StoreSettings { cloud, name, section: settings.clone(), variables, dial };
+            Some(Arc::new(CloudBucket::start(store, prefix)?))
+        }
+    })
+}

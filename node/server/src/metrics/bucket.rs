@@ -1,0 +1,92 @@
+//! Metrics of tiered storage: the tiers of partitions, and this node's use of its bucket. A node
+//! without a bucket has none of the latter's series.
+
+use std::fmt;
+
+use waymark_node_base::metrics::Counter;
+use waymark_node_storage::bundles::BundleStats;
+
+use super::family::{Family, MetricsPage, counter, gauge, whole};
+use super::scrape::Scrape;
+
+static TIERS: Family = gauge(
+    "partition_tier",
+    "Bytes of a tiered partition led here, by tier: local on each replica, or in the bucket.",
+)
+.bytes();
+static CLAIM: Family =
+    gauge("bucket_claim_held", "1 if this node has lately read its cluster's claim in the bucket.");
+static FAILING: Family = gauge(
+    "bucket_failing",
+    "1 if something stops this node's claim, uploads, reads or sweeps. cluster bucket says what.",
+);
+static BACKLOG: Family = gauge(
+    "bucket_backlog",
+    "Bytes that are due for the bucket and still on the disks, in partitions led here.",
+)
+.bytes();
+static CACHE: Family =
+    gauge("bucket_cache", "Memory of the cache for readers of the bucket.").bytes();
+static LAST_SWEEP: Family =
+    gauge("bucket_last_sweep_timestamp", "End of this node's last whole sweep, Unix time.")
+        .seconds();
+static REQUESTS: Family = counter("bucket_requests", "Requests to the bucket.");
+static FAILED: Family =
+    counter("bucket_failed_requests", "Requests to the bucket that have failed or timed out.");
+static UPLOADED: Family = counter("bucket_uploaded", "Bytes written to the bucket.").bytes();
+static DOWNLOADED: Family =
+    counter("bucket_downloaded", "Bytes read from the bucket, also to verify uploads.").bytes();
+static HITS: Family =
+    counter("bucket_cache_hits", "Reads of offloaded records that the cache could serve.");
+static MISSES: Family =
+    counter("bucket_cache_misses", "Reads of offloaded records that had to wait for a download.");
+static DELETED: Family = counter("bucket_deleted_objects", "Objects deleted from the bucket.");
+
+/// A counter of the bucket and its accessor.
+type OfStats = (&'static Family, fn(&BundleStats) -> &Counter);
+
+const OF_STATS: [OfStats; 7] = [
+    (&REQUESTS, |stats| &stats.requests),
+    (&FAILED, |stats| &stats.failed_requests),
+    (&UPLOADED, |stats| &stats.uploaded_bytes),
+    (&DOWNLOADED, |stats| &stats.downloaded_bytes),
+    (&HITS, |stats| &stats.cache_hits),
+    (&MISSES, |stats| &stats.cache_misses),
+    (&DELETED, |stats| &stats.deleted_objects),
+];
+
+pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
+    write_tiers(scrape, page)?;
+    let consensus = &scrape.sources.consensus;
+    let (store, report) = (consensus.bundles(), consensus.bucket_report());
+    let report = report.as_ref();
+    let last_sweep_ms = report.and_then(|report| report.last_sweep_ms);
+    for (family, value) in [
+        (&CLAIM, report.map(|report| report.has_claim.into())),
+        (&FAILING, report.map(|report| report.error.is_some().into())),
+        (&BACKLOG, report.map(|report| report.backlog_bytes)),
+        (&CACHE, store.map(|store| store.cached_bytes())),
+        (&LAST_SWEEP, last_sweep_ms.map(|time_ms| whole(time_ms / 1000))),
+    ] {
+        let mut series = page.family(family)?;
+        value.into_iter().try_for_each(|value| series.gauge(&[], value))?;
+    }
+    for (family, of) in OF_STATS {
+        let mut series = page.family(family)?;
+        store.iter().try_for_each(|store| series.counter(&[], of(store.stats()).get()))?;
+    }
+    Ok(())
+}
+
+fn write_tiers(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
+    let mut series = page.family(&TIERS)?;
+    for (at, led) in scrape.stats.led() {
+        let Some((local, offloaded)) = led.tier_bytes else { continue };
+        let partition = at.partition.0.to_string();
+        for (tier, bytes) in [("local", local), ("bucket", offloaded)] {
+            let labels = [("topic", &*at.topic), ("partition", &partition), ("tier", tier)];
+            series.gauge(&labels, bytes)?;
+        }
+    }
+    Ok(())
+}
