@@ -73,6 +73,7 @@ pub use admin::{
     ReplicaComparison, ReplicaDigest, ResetScope, ResetTo, Revocation, ServerInfo, StateVerdict,
     TopicConfig, TopicDescription, TopicListing, UpgradeDescription,
 };
+pub use admin::{BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket, PartitionTiers};
 pub use admin::{
     BlockingTransaction, TransactionDescription, TransactionListings, TransactionState,
 };

@@ -83,7 +83,8 @@ call_answers! {
     DescribeCompactionResponse EraseFilesResponse EraseKeyResponse ClusterLayout
     GetMetricHistoryResponse FetchResponse InitWriterResponse ListTransactionsResponse
     TransactionDescription ShareHeartbeatResponse ReceiveResponse SettleResponse RedriveResponse
-    DescribeSharePartitionsResponse GroupConfigsResponse
+    DescribeSharePartitionsResponse GroupConfigsResponse DescribeTiersResponse CheckBucketResponse
+    ClaimBucketResponse
 }
 
 /// Reads a node's error from a failed call's trailers. Returns `None` for a transport error.

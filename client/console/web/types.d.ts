@@ -37,8 +37,13 @@ interface PartitionRow {
   partition: number; shard: Maybe<number>; leader: Maybe<number>; voters: number[]; in_sync: number[]; offline: number[];
   learners: number[]; log_start: Maybe<number>; log_end: Maybe<number>; bytes: Maybe<number>;
 }
+interface PartitionTiers {
+  partition: number; local_start: number; local_bytes: number; offloaded_bytes: number; due_at_ms: Maybe<number>; due_after_bytes: Maybe<number>;
+}
+interface Tiers { local_bytes: Maybe<number>; offloaded_bytes: Maybe<number>; rows: PartitionTiers[] }
 interface Topic extends Page<PartitionRow> {
   name: string; cleanup_policy: Maybe<string>; totals: Totals; replication: number; shards: number[]; problems: [string, string][];
+  tiers: Maybe<Tiers>;
 }
 interface Setting {
   key: string; value: Maybe<string>; is_set: boolean; default: string; read_only: boolean; legal: string; unit: string; help: string;

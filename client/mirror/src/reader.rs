@@ -1,7 +1,6 @@
 //! Reads the records of either side as a consumer of committed records gets them.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use waymark_client::TopicPartition;
 use waymark_proto::batch::{PlainRecord, decode};
@@ -25,7 +24,9 @@ pub(crate) async fn read_source(
     let leader = topic.leader(at.partition)?;
     let position =
         FetchFrom { at: at.clone(), topic_id: topic.id, leader_epoch: leader.epoch, offset };
-    let limits = SourceFetchLimits { wait: Duration::ZERO, partition_bytes: bytes, bytes };
+    // The records exist, but a tiered source answers without them until it has downloaded them.
+    let wait = mirror.options.intervals.call / 8;
+    let limits = SourceFetchLimits { wait, partition_bytes: bytes, bytes };
     let fetched = mirror.source.fetch(&leader.address, &[position], limits).await?;
     let (mut records, mut next) = (Vec::new(), offset);
     for batch in fetched.into_iter().next().transpose()?.into_iter().flat_map(SourceBatches::of) {

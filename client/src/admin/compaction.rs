@@ -44,6 +44,9 @@ pub struct Erasure {
     pub confirmed_nodes: Vec<i32>,
     /// A sentence for each partition or node that is not done.
     pub pending: Vec<String>,
+    /// The backups in the bucket that still hold offloaded records which have left the topic. They
+    /// may have values of the key until they are replaced or deleted.
+    pub backups: BTreeSet<String>,
 }
 
 impl Erasure {
@@ -158,6 +161,7 @@ impl Eraser<'_> {
             let answer = answer_or_pending(self.erase_key(partition).await)?;
             let tombstone = answer.as_ref().ok().and_then(|it| it.tombstone_offset);
             self.erasure.tombstones.extend(tombstone.map(|offset| (partition, offset)));
+            self.erasure.backups.extend(answer.iter().flat_map(|answer| answer.backups.clone()));
             match answer.and_then(|it| if it.done { Ok(()) } else { Err(it.pending) }) {
                 Ok(()) => drop(self.partitions.remove(&partition)),
                 Err(why) => self.erasure.pending.push(format!("partition {partition}: {why}")),

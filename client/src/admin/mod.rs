@@ -12,6 +12,7 @@
 //! - `mirror_status` describes mirror topics; `mirror_calls` serves the process that fills them.
 //! - `schemas` reads and changes the schema registry.
 //! - `backup` reads the files of a shard.
+//! - `bucket` describes tiered topics, and checks and claims the bucket.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
 //! - `explain` explains a group's behaviour from the results of the group calls.
@@ -20,6 +21,7 @@
 mod access;
 mod acl;
 mod backup;
+mod bucket;
 mod cluster;
 mod compaction;
 mod configs;
@@ -47,6 +49,7 @@ use parking_lot::Mutex;
 pub use access::{AccessChanged, HistoryEntry, Quota, User};
 pub use acl::{Acl, AclList, AclOperation, AclResource, AclTest};
 pub use backup::ShardReader;
+pub use bucket::{BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket, PartitionTiers};
 pub use compaction::{Erasure, PartitionCompaction};
 #[cfg(feature = "cli")]
 pub(crate) use explain::words;

@@ -42,7 +42,7 @@ impl RecordsRead {
 
 impl Admin {
     /// Reads about `max_bytes` from an offset on, and at least one batch if there is one. Never
-    /// waits for new records, and commits nothing.
+    /// waits for new records, though for those in the bucket, and commits nothing.
     ///
     /// # Errors
     /// When the offset is not in the log, the right to read is missing, or the partition's leader

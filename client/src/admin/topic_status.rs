@@ -32,7 +32,7 @@ pub struct PartitionStatus {
     pub log_start: Option<i64>,
     /// The offset after its last record; `None` likewise.
     pub log_end: Option<i64>,
-    /// Bytes of one replica; `None` likewise.
+    /// Bytes on one replica's disk; `None` likewise.
     pub bytes: Option<i64>,
 }
 

@@ -1,5 +1,5 @@
-//! `cluster describe|health|verify|info|transfer|upgrade|history`. Only reports: the cluster
-//! decides health and verdicts.
+//! `cluster describe|health|verify|info|transfer|upgrade|history|bucket`. Only reports: the
+//! cluster decides health and verdicts.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use waymark_proto::printable::printable;
 
 use super::Context;
+use super::bucket::{self, BucketArguments};
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::history::{self, ClusterHistoryArguments};
 use super::nodes::{self, NodeCommand};
@@ -43,6 +44,8 @@ pub enum ClusterCommand {
     Upgrade(UpgradeArguments),
     /// Show who has changed users, ACLs, quotas, topics and nodes
     History(ClusterHistoryArguments),
+    /// Check the bucket of tiered topics from every node, and show its claim, backups and sweeps
+    Bucket(BucketArguments),
     #[command(flatten)]
     Nodes(NodeCommand),
 }
@@ -99,6 +102,7 @@ pub(super) async fn run(
         ClusterCommand::Nodes(command) => nodes::run(&admin, command, context).await,
         ClusterCommand::Health(arguments) => health(&admin, &arguments, context).await,
         ClusterCommand::Verify(arguments) => verify::run(&admin, &arguments, context).await,
+        ClusterCommand::Bucket(arguments) => bucket::run(&admin, &arguments, context).await,
         ClusterCommand::Info => info(&admin, context).await,
         ClusterCommand::Transfer(arguments) => transfer(&admin, arguments, context).await,
         ClusterCommand::History(arguments) => history::run(&admin, &arguments, context).await,

@@ -2,6 +2,7 @@
 //! output and exit codes of the client commands.
 
 use std::path::Path;
+use std::pin::Pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -40,6 +41,22 @@ impl HostCommand {
         run_to_end(&command.0, false, async |out, _| {
             let (exit, json, text) = work(&command).await?;
             out.either(&json, |_| text).map(|()| exit)
+        })
+    }
+
+    /// Like [`Self::run`], for a command that must clean up. The first signal only resolves its
+    /// future, and leaves it a few seconds.
+    pub fn run_with_cleanup(
+        matches: &ArgMatches,
+        work: impl AsyncFnOnce(
+            &Self,
+            Pin<Box<dyn Future<Output = ()>>>,
+        ) -> Result<(serde_json::Value, String), Failure>,
+    ) -> ExitCode {
+        let command = Self(global_options(matches).unwrap_or_else(|error| error.exit()));
+        run_to_end(&command.0, true, async |out, interrupt| {
+            let (json, text) = work(&command, Box::pin(interrupt.cancelled_owned())).await?;
+            out.either(&json, |_| text).map(|()| Exit::Done)
         })
     }
 

@@ -22,6 +22,7 @@ macro_rules! print_note {
 
 mod access;
 mod bench;
+mod bucket;
 mod call;
 mod cluster;
 mod consume;

@@ -189,7 +189,7 @@ fn help_of_every_command_ends_with_the_exit_codes() {
     }
     let mut leaves = 0;
     walk(&mut CommandLine::command(), "", &mut leaves);
-    assert_eq!(leaves, 53);
+    assert_eq!(leaves, 54);
 }
 
 #[test]
@@ -210,7 +210,7 @@ fn the_list_of_commands_stays_as_it_is() {
             "consume ",
             "offsets list|show|commit",
             "group list|describe|members|lag|reset|undo|explain|history|delete|delete-offsets|seek|remove-member|watch|alter|redrive",
-            "cluster describe|health|verify|info|transfer|upgrade|history|drain|undrain|remove|replace|add|resize|replication|balance|moves|cancel|declare-lost",
+            "cluster describe|health|verify|info|transfer|upgrade|history|bucket|drain|undrain|remove|replace|add|resize|replication|balance|moves|cancel|declare-lost",
             "bench throughput|latency|rate|read|commit|rebalance|failover|disk",
         ]
     );

@@ -1,13 +1,14 @@
-//! `topic describe`: the partitions of topics, their compaction and their settings.
+//! `topic describe`: the partitions of topics, their compaction, their tiers and their settings.
 
 use clap::Args;
 use serde::Serialize;
+use waymark_proto::environment::{Clock as _, SystemClock};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{listed, or_dash, rendered, table};
 use crate::admin::words::rfc3339;
-use crate::admin::{Admin, PartitionCompaction, TopicConfig, TopicDescription};
+use crate::admin::{Admin, PartitionCompaction, PartitionTiers, TopicConfig, TopicDescription};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -27,6 +28,9 @@ struct TopicOutput {
     /// Only of a compacted topic.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     compaction: Vec<DescribedCompaction>,
+    /// Only of a tiered topic.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    tiers: Vec<PartitionTiers>,
     configs: Vec<DescribedConfig>,
 }
 
@@ -67,7 +71,9 @@ pub(super) async fn describe(
         let found = async {
             let (topic, configs) = (outcome?, admin.describe_configs(name).await?);
             let compaction = compaction(admin, name, &configs).await?;
-            Ok(TopicOutput { compaction, ..described(&topic, configs, arguments.all) })
+            let tiers =
+                if configs.is_tiered() { admin.describe_tiers(name).await? } else { Vec::new() };
+            Ok(TopicOutput { compaction, tiers, ..described(&topic, configs, arguments.all) })
         };
         match found.await {
             Ok(topic) => context.out.either(&topic, described_text)?,
@@ -115,6 +121,7 @@ fn described(topic: &TopicDescription, configs: TopicConfig, all: bool) -> Topic
         topic_id: topic.id.to_string(),
         partitions: topic.partitions.iter().map(partition).collect(),
         compaction: Vec::new(),
+        tiers: Vec::new(),
         configs: configs.collect(),
     }
 }
@@ -134,6 +141,9 @@ fn described_text(topic: &TopicOutput) -> String {
     let mut text = format!("topic {}  id {}\n{}", topic.topic, topic.topic_id, rendered(&lines));
     if !topic.compaction.is_empty() {
         text = format!("{text}\n{}", compaction_text(&topic.compaction));
+    }
+    if !topic.tiers.is_empty() {
+        text = format!("{text}\n{}", tiers_text(&topic.tiers, SystemClock.now_ms()));
     }
     if !topic.configs.is_empty() {
         let mut settings = table(["setting", "value", "source", "legal"]);
@@ -157,4 +167,44 @@ fn compaction_text(partitions: &[DescribedCompaction]) -> String {
         ]);
     }
     rendered(&lines)
+}
+
+fn tiers_text(partitions: &[PartitionTiers], now_ms: i64) -> String {
+    let mut lines =
+        table(["partition", "bucket bytes", "local bytes", "local from", "next segment leaves"]);
+    for partition in partitions {
+        lines.add_row([
+            partition.partition.to_string(),
+            partition.offloaded_bytes.to_string(),
+            partition.local_bytes.to_string(),
+            partition.local_start.to_string(),
+            due_text(partition.due_at_ms, partition.due_after_bytes, now_ms),
+        ]);
+    }
+    rendered(&lines)
+}
+
+fn due_text(at_ms: Option<i64>, after_bytes: Option<i64>, now_ms: i64) -> String {
+    if at_ms.is_some_and(|at_ms| at_ms <= now_ms) || after_bytes == Some(0) {
+        return "now".to_owned();
+    }
+    match (at_ms.map(rfc3339), after_bytes) {
+        (Some(time), Some(bytes)) => format!("{time}, or after {bytes} more bytes"),
+        (None, Some(bytes)) => format!("after {bytes} more bytes"),
+        (time, None) => or_dash(time),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_segment_leaves_for_the_bucket_at_the_first_of_its_two_limits() {
+        assert_eq!(due_text(Some(5), Some(70), 5), "now");
+        assert_eq!(due_text(Some(9), Some(0), 5), "now");
+        assert_eq!(due_text(Some(9), Some(70), 5), rfc3339(9) + ", or after 70 more bytes");
+        assert_eq!(due_text(None, Some(70), 5), "after 70 more bytes");
+        assert_eq!(due_text(None, None, 5), "-");
+    }
 }

@@ -1,9 +1,11 @@
 //! `topic erase`: removes the values of a key, and succeeds only once every replica has confirmed.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
+use waymark_proto::printable::printable;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
@@ -41,6 +43,7 @@ struct ErasureOutput {
     tombstones: Vec<Tombstone>,
     confirmed_nodes: Vec<i32>,
     pending: Vec<String>,
+    backups: BTreeSet<String>,
 }
 
 pub(super) async fn erase(
@@ -52,10 +55,10 @@ pub(super) async fn erase(
     let erasure = admin.erase_key(&topic, key, within).await;
     let erasure = erasure.map_err(|error| Failure::about_topic(&topic, &error))?;
     let confirmed = erasure.is_confirmed();
-    let Erasure { tombstones, confirmed_nodes, pending } = erasure;
+    let Erasure { tombstones, confirmed_nodes, pending, backups } = erasure;
     let tombstones =
         tombstones.into_iter().map(|(partition, offset)| Tombstone { partition, offset }).collect();
-    let output = ErasureOutput { topic, confirmed, tombstones, confirmed_nodes, pending };
+    let output = ErasureOutput { topic, confirmed, tombstones, confirmed_nodes, pending, backups };
     context.out.either(&output, text)?;
     let advice = format!(
         "the erasure is not confirmed: {}. Run the command again once that has changed",
@@ -76,5 +79,9 @@ fn text(output: &ErasureOutput) -> String {
         [] => "no node has confirmed".to_owned(),
         nodes => format!("no file has a value of the key on these nodes: {}", listed(nodes)),
     });
+    lines.extend(output.backups.iter().map(|backup| {
+        let backup = printable(backup);
+        format!("the backup {backup} may still have values of the key: take it again, or delete it")
+    }));
     lines.join("\n")
 }

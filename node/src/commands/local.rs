@@ -115,6 +115,18 @@ impl LocalCluster {
         Ok(Self { nodes, program })
     }
 
+    /// Changes the text of every node's configuration.
+    pub(super) fn edit_settings(
+        &self,
+        edit: impl Fn(&str) -> String,
+    ) -> Result<(), CommandFailure> {
+        self.nodes.iter().try_for_each(|node| {
+            let text = fs::read_to_string(&node.config);
+            let written = text.and_then(|text| fs::write(&node.config, edit(&text)));
+            written.map_err(|error| CommandFailure::because(node.config.display(), error))
+        })
+    }
+
     /// Gives the nodes certificates from `folder`, enforced ACLs, and a second Kafka listener for
     /// passwords. Returns the folder of the administrator.
     pub(super) fn secure(&mut self, folder: &Path) -> Result<PathBuf, CommandFailure> {

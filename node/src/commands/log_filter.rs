@@ -16,7 +16,7 @@ const FOREIGN_LEVELS: [(&str, &str); 7] = [
     ("quiet", "off"),
 ];
 /// The crates in this program that write log lines, and the target of the audit log.
-const CRATES: [&str; 15] = [
+const CRATES: [&str; 16] = [
     "audit",
     "waymark_node",
     "waymark_client",
@@ -25,6 +25,7 @@ const CRATES: [&str; 15] = [
     "h2",
     "hyper_util",
     "mio",
+    "object_store",
     "sled",
     "tokio_util",
     "tonic_health",

@@ -203,6 +203,7 @@ pub(super) fn environment(config: &Config) -> Result<Env, NodeFailure> {
         disk: Arc::new(disk),
         tables: Arc::new(tables),
         dial: Arc::new(TcpDial),
+        bucket: node::open_bucket(config).map_err(|error| CommandFailure(error.message))?,
     })
 }
 

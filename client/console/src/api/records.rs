@@ -162,7 +162,10 @@ pub(super) async fn erase(call: &ApiCall) -> ApiResult {
         .admin()
         .erase_key(&topic, key.decoded()?, ERASURE_TIME)
         .await?;
-    Ok(
-        json!({ "confirmed": erasure.is_confirmed(), "confirmed_nodes": erasure.confirmed_nodes, "pending": erasure.pending }),
-    )
+    Ok(json!({
+        "confirmed": erasure.is_confirmed(),
+        "confirmed_nodes": erasure.confirmed_nodes,
+        "pending": erasure.pending,
+        "backups": erasure.backups,
+    }))
 }

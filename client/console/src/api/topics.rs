@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use serde_json::json;
-use waymark_client::{ConfigChange, Metric, NewTopic, TopicRates};
+use serde_json::{Value, json};
+use waymark_client::{ConfigChange, Metric, NewTopic, PartitionStatus, PartitionTiers, TopicRates};
 
 use super::charts::{history, sparklines};
 use super::table::TableQuery;
@@ -77,10 +77,13 @@ pub(super) async fn list(call: &ApiCall) -> ApiResult {
 pub(super) async fn describe(call: &ApiCall) -> ApiResult {
     let (TopicQuery { topic }, query): (_, TableQuery) = (call.input()?, call.input()?);
     let (admin, names) = (call.session.reader().await?, [topic.clone()]);
-    let (partitions, mut policies) = futures::join!(
+    let (partitions, mut policies, tiers) = futures::join!(
         admin.partition_statuses(&names),
-        call.session.cleanup_policies(names.to_vec())
+        call.session.cleanup_policies(names.to_vec()),
+        admin.describe_tiers(&topic),
     );
+    // Older nodes do not know the call, and have no tiers.
+    let tiers = tiers.unwrap_or_default();
     let (partitions, policy) = (only(partitions?)?, policies.remove(&topic));
     let is_compacted = policy.as_ref().is_some_and(|it| it.contains("compact"));
     // Only who may describe the cluster learns of its problems.
@@ -95,7 +98,20 @@ pub(super) async fn describe(call: &ApiCall) -> ApiResult {
         "shards": partitions.iter().filter_map(|it| it.shard).collect::<BTreeSet<_>>(),
         "problems": problems.take(10).collect::<Vec<_>>(),
         "total": partitions.len(), "rows": query.page(&partitions),
+        "tiers": tiers_of(&tiers, partitions.len(), query.page(&partitions)),
     }))
+}
+
+/// Returns the totals of a tiered topic, if all leaders have answered, and the tiers of one page.
+fn tiers_of(all: &[PartitionTiers], count: usize, page: &[PartitionStatus]) -> Option<Value> {
+    let sum = |bytes: fn(&PartitionTiers) -> i64| {
+        (all.len() == count).then(|| all.iter().map(bytes).sum::<i64>())
+    };
+    let shown: BTreeSet<i32> = page.iter().map(|status| status.partition).collect();
+    let rows: Vec<_> = all.iter().filter(|tiers| shown.contains(&tiers.partition)).collect();
+    let (local, offloaded) = (sum(|tiers| tiers.local_bytes), sum(|tiers| tiers.offloaded_bytes));
+    (!all.is_empty())
+        .then(|| json!({ "local_bytes": local, "offloaded_bytes": offloaded, "rows": rows }))
 }
 
 pub(super) async fn settings(call: &ApiCall) -> ApiResult {

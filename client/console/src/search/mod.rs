@@ -90,6 +90,8 @@ pub(crate) struct Search {
     reader: WindowReader,
     request: SearchRequest,
     partitions: Vec<PartitionStatus>,
+    /// The bytes that each tiered partition has in the bucket.
+    offloaded_bytes: BTreeMap<i32, i64>,
     unread: BTreeMap<i32, Unread>,
     /// The partitions that cannot be read now. What is left of them stays in the cursor.
     failed: Vec<i32>,
@@ -115,7 +117,12 @@ impl Search {
         let viewer = RecordViewer::new(session, mask, [request.key_as, request.value_as]).await?;
         let (topic, is_backward) =
             (request.topic.clone(), matches!(request.from, SearchStart::Newest));
-        let partitions = statuses(&viewer.decoder.admin, &topic).await?;
+        let admin = &viewer.decoder.admin;
+        let (partitions, tiers) =
+            futures::join!(statuses(admin, &topic), admin.describe_tiers(&topic));
+        // Older nodes do not know the call, and have no tiers.
+        let (partitions, tiers) = (partitions?, tiers.unwrap_or_default().into_iter());
+        let offloaded_bytes = tiers.map(|tiers| (tiers.partition, tiers.offloaded_bytes)).collect();
         if let Some(wanted) =
             request.partition.filter(|it| partitions.iter().all(|own| own.partition != *it))
         {
@@ -127,6 +134,7 @@ impl Search {
             reader,
             request,
             partitions,
+            offloaded_bytes,
             unread: BTreeMap::new(),
             failed: Vec::new(),
             bytes: 0,
@@ -313,7 +321,10 @@ impl Search {
 
     fn bytes_per_offset(&self, partition: i32) -> i64 {
         let status = usize::try_from(partition).ok().and_then(|at| self.partitions.get(at));
-        let mean = status.and_then(|it| it.bytes?.checked_div(it.log_end? - it.log_start?));
+        let offloaded = self.offloaded_bytes.get(&partition).copied().unwrap_or(0);
+        let mean = status.and_then(|status| {
+            status.bytes?.saturating_add(offloaded).checked_div(status.log_end? - status.log_start?)
+        });
         mean.unwrap_or(1_024).max(1)
     }
 

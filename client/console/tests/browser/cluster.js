@@ -2,7 +2,7 @@
 
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -44,14 +44,15 @@ export class Cluster {
   /** @type {NodeJS.ProcessEnv} */
   env = { ...process.env, PATH: `${dirname(PROGRAM)}:${process.env.PATH}` };
 
-  /** @param {{ nodes?: number, racks?: string[], secure?: boolean, shards?: number, consoleHost?: string }} [options] */
-  static async start({ nodes = 1, racks = [], secure = false, shards = 1, consoleHost = '127.0.0.1' } = {}) {
+  /** @param {{ nodes?: number, racks?: string[], secure?: boolean, shards?: number, consoleHost?: string, bucket?: boolean }} [options] */
+  static async start({ nodes = 1, racks = [], secure = false, shards = 1, consoleHost = '127.0.0.1', bucket = false } = {}) {
     const cluster = new Cluster();
     process.on('exit', () => cluster.stop());
     for (let at = 0; at < nodes; at += 1) {
       cluster.ports.push({ client: await freePort(), peer: await freePort(), kafka: await freePort(), console: await freePort() });
     }
     cluster.env.WAYMARK_BOOTSTRAP = cluster.ports.map(({ client }) => `127.0.0.1:${client}`).join(',');
+    if (bucket) mkdirSync(join(cluster.folder, 'bucket'));
     const certs = join(cluster.folder, 'certs');
     if (secure) {
       await cluster.run(['cert', 'init', certs]);
@@ -66,6 +67,7 @@ export class Cluster {
       store = { min_free_bytes = "64 MiB", critical_free_bytes = "32 MiB" }
       journal.file_bytes = "32 MiB"
       compaction.interval = "200 ms"
+      ${bucket ? `bucket.url = "file://${cluster.folder}/bucket"\nbroker.retention_interval = "200 ms"` : ''}
       metrics.address = "off"
       console.address = "${consoleHost}:${ports.console}"
       ${secure ? `tls.dir = "${certs}/node-${at + 1}"\nauth = { mode = "enforce", super_users = ["User:admin"] }` : ''}`));

@@ -7,7 +7,7 @@ import { after, test } from 'node:test';
 import { button, checkAccessibility, copiedCommand, dialogOf, field, open, rowsOf, sees, show } from './browser.js';
 import { Cluster, eventually, freePort } from './cluster.js';
 
-const cluster = await Cluster.start();
+const cluster = await Cluster.start({ bucket: true });
 after(() => cluster.stop());
 
 const HOSTILE = `<img src=x onerror="document.title='ran'"> $(touch ran) \`touch ran\` '\\'; touch ran #`;
@@ -158,6 +158,16 @@ test('a compacted topic shows its gaps, the latest value of a key, and an erasur
   assert.deepEqual(rows, ['1 b1', '4 c2', '5 tombstone']);
   await show(tab, 'topic?name=prices&record=0:0');
   await sees(tab, 'has no record at offset 0');
+});
+
+test('a tiered topic shows its tiers, and a search reads the bucket', async () => {
+  await cluster.run('topic create archive --partitions 1 -c remote.storage.enable=true -c local.retention.ms=1');
+  await produce('archive', ['old', 'older'].map((value) => ({ key: 'k', value })));
+  const tab = await open(`${cluster.url()}#/topic?name=archive&tab=partitions`);
+  await eventually(async () => assert.match((await rowsOf(tab, 'Partitions'))[0].slice(-3).join('|'), /^0 B\|[1-9]\d* B\|None waits$/));
+  await show(tab, 'topic?name=archive&from=oldest');
+  await sees(tab, 'Read 2 of 2 offsets');
+  assert.deepEqual((await rowsOf(tab, 'Records')).map((row) => row[4]), ['old', 'older']);
 });
 
 test('a record is produced again into its own partition, and the latest value is looked for in all', async () => {

@@ -8,7 +8,7 @@ import { CHARTS, Charts } from '../components/chart.js';
 import { SettingsTable } from '../components/settings.js';
 import { PagedTable } from '../components/table.js';
 import { VerifyReplicas } from '../components/verify.js';
-import { bytes, count, plural } from '../format.js';
+import { bytes, count, dateTime, plural } from '../format.js';
 import { html } from '../html.js';
 import { usePoll } from '../poll.js';
 import { href, route } from '../router.js';
@@ -33,6 +33,30 @@ function replicas({ voters, learners, in_sync: inSync, offline }) {
   return html`<span class="spaced">${[...voters, ...learners].toSorted((one, other) => one - other).map(replica)}</span>`;
 }
 
+/** @param {PartitionTiers} tiers */
+function nextOffload({ due_at_ms: time, due_after_bytes: growth }) {
+  if (growth === 0 || (time != null && time <= Date.now())) return 'Now';
+  const limits = [time != null && dateTime(time), growth != null && `after ${bytes(growth)} more`];
+  return limits.filter(Boolean).join(', or ') || 'None waits';
+}
+
+/** @param {Tiers} tiers @returns {import('../components/table.js').Column<PartitionRow>[]} */
+function tierColumns({ rows }) {
+  /** @param {PartitionRow} row */
+  const tiersOf = (row) => rows.find((tiers) => tiers.partition === row.partition);
+  return [
+    { label: 'On disk', kind: 'number', cell: (row) => known(tiersOf(row)?.local_bytes, bytes) },
+    { label: 'In the bucket', kind: 'number', cell: (row) => known(tiersOf(row)?.offloaded_bytes, bytes) },
+    {
+      label: 'Next segment leaves',
+      cell: (row) => {
+        const tiers = tiersOf(row);
+        return tiers ? nextOffload(tiers) : known(null);
+      },
+    },
+  ];
+}
+
 /** @param {TabProps} props */
 function Partitions({ topic, refusal }) {
   const clusterRefusal = useRefusal('cluster');
@@ -44,8 +68,9 @@ function Partitions({ topic, refusal }) {
     { label: 'Shard', kind: 'number', cell: (it) => known(it.shard) },
     { label: 'First offset', kind: 'number', cell: (it) => known(it.log_start) },
     { label: 'Next offset', kind: 'number', cell: (it) => known(it.log_end) },
-    { label: 'Size', kind: 'number', cell: (it) => known(it.bytes, bytes) },
   ];
+  if (topic.tiers) columns.push(...tierColumns(topic.tiers));
+  else columns.push({ label: 'Size', kind: 'number', cell: (row) => known(row.bytes, bytes) });
   const tools = html`<a href=${href('nodes', { topic: topic.name })}>Show on the map</a>
     <${Action} refusal=${clusterRefusal('alter')} dialog=${html`<${VerifyReplicas} topic=${topic.name} />`}>Verify replicas<//>
     <${Action} refusal=${refusal('alter')} dialog=${html`<${AddPartitions} topic=${topic} />`}>Add partitions<//>`;
@@ -74,7 +99,7 @@ export default function TopicPage({ subject }) {
   const { data: topic, error } = usePoll('topic/describe', { topic: subject, skip: tab === 'partitions' ? route().params.skip : null });
   const refusal = useRefusal('topic', subject);
   const compacted = isCompacted(topic?.cleanup_policy ?? null);
-  const beside = topic && html`${replicaState(topic.totals)}${compacted && badge('compacted')}`;
+  const beside = topic && html`${replicaState(topic.totals)}${compacted && badge('compacted')}${topic.tiers && badge('tiered')}`;
   const head = html`<${PageHead} title=${name(subject)} above=${['topics', 'Topics']} beside=${beside} command=${command('topic describe', [subject])}>
     ${topic && html`<${Action} kind="primary" refusal=${refusal('write')} dialog=${html`<${ProduceRecord} topic=${subject} />`}>Produce record<//>`}
   <//>`;
@@ -85,7 +110,8 @@ export default function TopicPage({ subject }) {
     ${tab === 'messages' && html`<${Messages} topic=${topic} refusal=${refusal} />`}
     ${tab === 'partitions' && html`<${Stats} items=${[
       ['Records', known(topic.totals.records, count, compacted ? '≤' : '')],
-      ['Size of one replica', known(topic.totals.bytes, bytes)],
+      ['Size of one replica', known(topic.tiers ? topic.tiers.local_bytes : topic.totals.bytes, bytes)],
+      ...(topic.tiers ? [['In the bucket', known(topic.tiers.offloaded_bytes, bytes)]] : []),
       ['Partitions', count(topic.total)],
       ['Replication factor', count(topic.replication)],
     ]} />`}

@@ -1,5 +1,5 @@
-//! The `read` benchmark: reads all partitions from the start, until no record has arrived for half
-//! a second.
+//! The `read` benchmark: reads all partitions from the start, until it has passed their initial
+//! ends and no record has arrived for half a second.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::cli::exit::Failure;
 use crate::cli::measure::{per_second, whole};
 use crate::consumer::StartAt;
 
-/// After the first record, this much idle time ends the run.
+/// After the last known record, this much idle time ends the run.
 const IDLE: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, Args)]
@@ -39,6 +39,11 @@ pub(super) async fn run(
     let topic = arguments.load.topic.as_str();
     let partitions = crate::cli::consume::partition_count(&client, topic).await?;
     let consumer = client.consumer(config)?;
+    // A slow bucket makes a reader idle before the end.
+    let ends = consumer.end_offsets((0..partitions).map(|partition| (topic, partition))).await?;
+    let is_at_end = || {
+        ends.iter().all(|(at, end)| consumer.position(at.clone()).is_ok_and(|next| next >= *end))
+    };
     let begun = Instant::now();
     consumer.assign_from((0..partitions).map(|p| (topic, p)), StartAt::Beginning).await?;
     let (mut records, mut bytes) = (0_u64, 0_u64);
@@ -46,7 +51,7 @@ pub(super) async fn run(
     while begun.elapsed() < seconds(arguments.secs) {
         let batch = consumer.poll(IDLE).await?;
         if batch.is_empty() {
-            if first.is_some() {
+            if first.is_some() && is_at_end() {
                 break;
             }
             continue;

@@ -23,7 +23,9 @@ pub(super) fn find(previous: &Backup, live: &ShardManifest) -> Result<Vec<String
 /// Says what happens to such a topic's records.
 pub(super) fn sentence(topic: &str, dry_run: bool) -> String {
     let effect = match dry_run {
-        true => "would leave the backup; to keep them, back up into another directory",
+        true => {
+            "would leave the backup; to keep them, back up into another directory, or under another name"
+        }
         false => "have left the backup",
     };
     format!("  topic {topic} was deleted since the previous backup, so its old records {effect}")

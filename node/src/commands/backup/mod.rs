@@ -1,10 +1,12 @@
 //! `waymark cluster backup` and `restore`. They read the nodes' own formats, so the binary adds
 //! them to the client's `cluster` command.
 
+mod bucket;
 mod dropped_topics;
 mod restore;
 mod source;
 mod take;
+mod to_bucket;
 
 use std::fmt::Display;
 use std::io::ErrorKind;
@@ -36,6 +38,13 @@ pub(super) fn run(matches: &ArgMatches) -> Option<ExitCode> {
     let command = BackupCommand::from_arg_matches(matches.subcommand_matches(PARENT)?).ok()?;
     // Both write all records and the keys of all passwords.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    if let BackupCommand::Backup(arguments) = &command
+        && let Some(address) = &arguments.bucket
+    {
+        return Some(HostCommand::run_with_cleanup(matches, async |host, interrupted| {
+            Box::pin(to_bucket::run(arguments, address, host, interrupted)).await
+        }));
+    }
     Some(HostCommand::run(matches, async |host| match &command {
         BackupCommand::Backup(arguments) => Box::pin(take::run(arguments, host)).await,
         BackupCommand::Restore(arguments) => Box::pin(restore::run(arguments)).await,

@@ -10,14 +10,19 @@ use serde_json::{Value, json};
 use waymark_client::cli::{EXIT_CODES, Failure, HostCommand};
 use waymark_client::{Clock as _, SystemClock};
 use waymark_node::config::Config;
-use waymark_node::consensus::{RestoreOptions, RestorePlan};
+use waymark_node::consensus::{RestoreError, RestoreOptions, RestorePlan};
 use waymark_node::env::Env;
 use waymark_node::node::{plan_restore, restore};
 use waymark_node::state::catalog::LoweredOffset;
-use waymark_node::storage::backup::{Backup, BackupError, ShardManifest};
+use waymark_node::storage::backup::{
+    Backup, BackupError, BucketBackup, BundleCheck, OpenBackup, ShardManifest,
+};
+use waymark_node::storage::bundles::BundleStore;
+use waymark_node::storage::disk::Disk;
 use waymark_node::storage::tables::MemoryTables;
 use waymark_proto::printable::printable;
 
+use super::bucket::{BackupAddress, not_found, open_store, refused};
 use super::{open_to_read, progress_bar, time_text, unusable};
 use crate::commands::recover::give_back;
 use crate::commands::{CommandFailure, node};
@@ -26,12 +31,18 @@ use crate::commands::{CommandFailure, node};
 ///
 /// Run it for every node in cluster.nodes, with the same backup and the same options, and then
 /// start the nodes. They may be more or fewer than the old cluster had. The command checks every
-/// file of the backup before it writes anything.
+/// file of the backup before it writes anything. Offloaded records stay in the bucket, which copies
+/// them for the new cluster.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXIT_CODES)]
 pub(super) struct RestoreArguments {
     /// The directory of the backup
-    directory: PathBuf,
+    #[arg(required_unless_present = "bucket")]
+    directory: Option<PathBuf>,
+    /// Restore this backup from the bucket of --config; a wrong one lists those that exist
+    #[arg(long, value_name = "CLUSTER_ID/NAME", conflicts_with = "directory")]
+    #[arg(allow_hyphen_values = true)]
+    bucket: Option<BackupAddress>,
     /// Configuration file (TOML) of the node; its data directory must be empty
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -42,24 +53,77 @@ pub(super) struct RestoreArguments {
     /// Set retention.ms=-1 on every topic, so that records which have expired since the backup stay
     #[arg(long)]
     keep_expired: bool,
-    /// Only check the backup and show what a restore would change; ignores the data directory
+    /// Only read all of the backup and show what a restore would change; ignores the data directory
     #[arg(long)]
     dry_run: bool,
 }
 
+/// A finished backup, wherever it is.
+struct SavedBackup {
+    /// Its directory or its name, for errors.
+    label: PathBuf,
+    backup: Backup,
+    disk: Box<dyn Disk>,
+    store: Option<BundleStore>,
+}
+
+impl SavedBackup {
+    async fn in_directory(directory: &Path) -> Result<Self, Failure> {
+        let missing = || unusable(directory, "the directory does not exist: name that of a backup");
+        let disk = open_to_read(directory)?.ok_or_else(missing)?;
+        let backup = Backup::load(&disk).await.map_err(|error| unusable(directory, error))?;
+        let backup = backup.filter(|backup| backup.manifests().next().is_some());
+        let backup = backup.ok_or_else(|| unusable(directory, BackupError::Unfinished))?;
+        Ok(Self { label: directory.to_owned(), backup, disk: Box::new(disk), store: None })
+    }
+
+    async fn in_bucket(config: &Config, address: &BackupAddress) -> Result<Self, Failure> {
+        let store = open_store(config)?;
+        let Some(cluster) = address.cluster else {
+            return Err(not_found(&store, "a restore needs --bucket CLUSTER_ID/NAME").await);
+        };
+        let label = format!("{cluster}/{}", address.name);
+        let named = BucketBackup::new(store.clone(), cluster, &address.name).map_err(refused)?;
+        let found = named.describe().await.map_err(refused)?;
+        let Some(found) = found.filter(|found| found.has_index) else {
+            return Err(not_found(&store, &format!("there is no finished backup {label}")).await);
+        };
+        if found.is_locked {
+            print_note!(
+                "note: {label} is locked. If its command still runs, this restore may fail, or \
+                 print another cluster id than that of the other nodes"
+            );
+        }
+        let OpenBackup { backup, disk, .. } = named.open().await.map_err(refused)?;
+        Ok(Self { label: label.into(), backup, disk: Box::new(disk), store: Some(store) })
+    }
+
+    /// Reads all segments. A restore does not read the bundles, which the store copies itself.
+    async fn check(&self, reads_bundles: bool) -> Result<(), BackupError> {
+        let offloaded: u64 = self.backup.bundles()?.iter().map(|(_, bundle)| bundle.bytes).sum();
+        let bar = progress_bar("checking", self.backup.bytes() + offloaded);
+        let progress = |bytes| bar.inc(bytes);
+        self.backup.check(self.disk.as_ref(), &progress).await?;
+        let check = if reads_bundles { BundleCheck::Bytes } else { BundleCheck::Sizes };
+        match &self.store {
+            Some(store) => self.backup.check_bundles(store, check, &progress).await,
+            None => Ok(()),
+        }
+    }
+}
+
 pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String), Failure> {
-    let directory = &arguments.directory;
     let of_node = |failure: CommandFailure| HostCommand::unusable(failure.0);
     let config = node::read(arguments.config.as_deref()).map_err(of_node)?;
     let data = Path::new(&config.node.data);
-    let missing = || unusable(directory, "the directory does not exist: name that of a backup");
-    let disk = open_to_read(directory)?.ok_or_else(missing)?;
-    let backup = Backup::load(&disk).await.map_err(|error| unusable(directory, error))?;
-    let backup = backup.filter(|backup| backup.manifests().next().is_some());
-    let backup = backup.ok_or_else(|| unusable(directory, BackupError::Unfinished))?;
+    let saved = match &arguments.bucket {
+        Some(address) => SavedBackup::in_bucket(&config, address).await?,
+        None => SavedBackup::in_directory(&arguments.directory.clone().unwrap_or_default()).await?,
+    };
+    let SavedBackup { label, backup, disk, .. } = &saved;
     let name = arguments.name.clone().unwrap_or_default();
     let options = RestoreOptions { name, keeps_expired: arguments.keep_expired };
-    let plan = plan_restore(&config, &backup, &options).map_err(|it| unusable(directory, it))?;
+    let plan = plan_restore(&config, backup, &options).map_err(|error| unusable(label, error))?;
     // The check of a large backup takes hours, so these mistakes are reported before it.
     if !arguments.dry_run {
         check_settings(&config, &plan).map_err(HostCommand::unusable)?;
@@ -70,18 +134,22 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
         let reserve = config.store.min_free_bytes.0;
         plan.check_disk(&target, reserve).await.map_err(|error| unusable(data, error))?;
     }
-    let bar = progress_bar("checking", backup.bytes());
-    backup.check(&disk, &|bytes| bar.inc(bytes)).await.map_err(|it| unusable(directory, it))?;
-    drop(bar);
-    let report = report(&backup, &plan, config.node.id, arguments.dry_run);
+    Box::pin(saved.check(arguments.dry_run)).await.map_err(|error| unusable(label, error))?;
+    let report = report(backup, &plan, config.node.id, arguments.dry_run);
     if !arguments.dry_run {
         let env = node::environment(&config).map_err(|failure| of_node(failure.into()))?;
         // Every start rebuilds the tables.
         let env = Env { tables: Arc::new(MemoryTables::default()), ..env };
-        let bar = progress_bar("writing", plan.bytes());
-        let written = Box::pin(restore(&config, env, plan, &disk, &|bytes| bar.inc(bytes))).await;
+        let bar = progress_bar("writing", plan.bytes() + plan.offloaded_bytes());
+        let progress = |bytes| bar.inc(bytes);
+        let written = Box::pin(restore(&config, env, plan, disk.as_ref(), &progress)).await;
         let given_back = give_back(data).map_err(Into::into);
-        written.and(given_back).map_err(|error| unusable(data, error))?;
+        written.and(given_back).map_err(|error| match error {
+            RestoreError::Backup(BackupError::Bucket(_) | BackupError::DamagedBundles(_)) => {
+                unusable(label, error)
+            }
+            _ => unusable(data, error),
+        })?;
     }
     Ok(report)
 }
@@ -107,7 +175,9 @@ fn expired_topics<'a>(backup: &Backup, plan: &'a RestorePlan) -> BTreeSet<&'a st
         let kept_for = topic.settings().retention_ms?;
         (newest >= 0 && newest.saturating_add(kept_for) < now).then_some(topic.name.as_str())
     };
-    backup.manifests().flat_map(ShardManifest::oldest_segments).filter_map(expired).collect()
+    let segments = backup.manifests().flat_map(ShardManifest::oldest_segments);
+    let bundles = plan.bundles.iter().map(|(_, at, bundle)| (at.topic, bundle.date_ms));
+    segments.chain(bundles).filter_map(expired).collect()
 }
 
 /// Lists who can log in and what each may do: a restore undoes every revocation since the backup.
@@ -145,6 +215,11 @@ fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Val
     lines.extend(access_lines(&users, &acls));
     let nodes: Vec<u32> = plan.catalog.nodes().map(|entry| entry.node.0).collect();
     let (cluster, count) = (plan.cluster, nodes.len());
+    let offloaded: u64 = plan.bundles.iter().map(|(.., bundle)| bundle.bytes).sum();
+    if offloaded > 0 {
+        let size = HumanBytes(offloaded);
+        lines.push(format!("The new cluster gets its own copy of {size} of offloaded records."));
+    }
     if dry_run {
         lines.push(format!("A restore would write {bytes} for node {node}."));
     } else {
@@ -161,6 +236,7 @@ fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Val
         "node_id": node,
         "nodes": nodes,
         "bytes": plan.bytes(),
+        "offloaded_bytes": offloaded,
         "topic_changes": plan.changes.topics,
         "lowered_offsets": lowered,
         "expired_topics": expired,

@@ -1,6 +1,7 @@
 //! `waymark dev`: runs a local development cluster until Ctrl-C. Owns the terminal output; `local`
 //! owns the processes.
 
+mod bucket;
 mod members;
 
 use std::collections::BTreeMap;
@@ -45,6 +46,10 @@ pub(crate) struct DevArguments {
     /// Require TLS and enforce ACLs, with certificates in FOLDER/certs. A cluster stays secured.
     #[arg(long)]
     secure: bool,
+    /// A folder to which tiered topics move their segments after 10 s; created when missing. A
+    /// cluster keeps its bucket.
+    #[arg(long, value_name = "FOLDER")]
+    bucket: Option<PathBuf>,
     /// Output format; JSON is one object per line, whose `event` is `ready`, `node_exited` or
     /// `stopped`.
     #[arg(long, value_enum, value_name = "FORMAT", default_value = "text")]
@@ -64,13 +69,15 @@ pub(super) fn run(arguments: DevArguments) -> Result<(), CommandFailure> {
 }
 
 async fn develop(arguments: DevArguments) -> Result<(), CommandFailure> {
-    let DevArguments { data, base_port, nodes, secure, output } = arguments;
+    let DevArguments { data, base_port, nodes, secure, bucket, output } = arguments;
     let (base_port, earlier_nodes) = with_earlier(&data, base_port)?;
+    let bucket = bucket::choose(bucket.as_deref(), earlier_config(&data).as_ref(), &data)?;
     let nodes = nodes.or(earlier_nodes).unwrap_or(DEFAULT_NODES);
     let asked_to_stop = process::asked_to_stop()?;
     tokio::pin!(asked_to_stop);
     let prepare = |count| {
         let mut cluster = LocalCluster::prepare(&data, &ports_from(base_port, count)?)?;
+        bucket.as_deref().map(|folder| bucket::configure(&cluster, folder)).transpose()?;
         let certificates = data.join("certs");
         let admin =
             (secure || certificates.exists()).then(|| cluster.secure(&certificates)).transpose()?;
@@ -97,7 +104,7 @@ async fn develop(arguments: DevArguments) -> Result<(), CommandFailure> {
     }
     let served = tokio::select! {
         () = &mut asked_to_stop => Ok(()),
-        served = serve(&mut cluster, output, admin.as_deref()) => served,
+        served = serve(&mut cluster, output, admin.as_deref(), bucket.as_deref()) => served,
     };
     if output == OutputFormat::Text {
         print_line!("\nStopping the nodes …");
@@ -132,6 +139,7 @@ async fn report_ready(
     took: Duration,
     output: OutputFormat,
     admin: Option<&Path>,
+    bucket: Option<&Path>,
 ) {
     let (bootstrap, notes) =
         (cluster.addresses().join(","), notes(cluster.addresses(), admin).await);
@@ -145,7 +153,8 @@ async fn report_ready(
         });
         let (nodes, profile) =
             (Vec::from_iter(nodes), admin.map(|it| it.join(PROFILE).display().to_string()));
-        let ready = json!({ "event": "ready", "bootstrap": bootstrap, "nodes": nodes, "notes": notes, "profile": profile });
+        let bucket = bucket.map(|folder| folder.display().to_string());
+        let ready = json!({ "event": "ready", "bootstrap": bootstrap, "nodes": nodes, "notes": notes, "profile": profile, "bucket": bucket });
         print_json!(ready);
         return;
     }
@@ -158,23 +167,10 @@ async fn report_ready(
     }
     let registries = Vec::from_iter(cluster.nodes.iter().filter_map(registry_of));
     print_line!("\nThe schema registry is at {}", registries.join(","));
-    print_line!("\nOr, in another terminal:\n");
-    if let Some(admin) = admin {
-        let profile = shell_word(&admin.join(PROFILE).to_string_lossy());
-        print_line!("  export WAYMARK_PROFILE={profile}");
+    if let Some(folder) = bucket {
+        print_line!("\n{}", bucket::description(folder));
     }
-    for words in [
-        "topic create greetings --partitions 3",
-        "produce greetings",
-        "consume greetings --from beginning",
-        "cluster describe",
-    ] {
-        let command = SuggestedCommand::new(words);
-        match admin {
-            Some(_) => print_line!("  {command}"),
-            None => print_line!("  {}", command.option("bootstrap", &bootstrap)),
-        }
-    }
+    suggest_commands(&bootstrap, admin, bucket.is_some());
     if let Some(admin) = admin {
         print_line!("{}", for_kafka(cluster, admin));
     }
@@ -182,6 +178,26 @@ async fn report_ready(
         print_line!("\n{note}");
     }
     print_line!("\nCtrl-C stops all nodes.");
+}
+
+fn suggest_commands(bootstrap: &str, admin: Option<&Path>, has_bucket: bool) {
+    print_line!("\nOr, in another terminal:\n");
+    if let Some(admin) = admin {
+        let profile = shell_word(&admin.join(PROFILE).to_string_lossy());
+        print_line!("  export WAYMARK_PROFILE={profile}");
+    }
+    let (create, describe) = if has_bucket {
+        ("topic create greetings -c remote.storage.enable=true", "topic describe greetings")
+    } else {
+        ("topic create greetings --partitions 3", "cluster describe")
+    };
+    for words in [create, "produce greetings", "consume greetings --from beginning", describe] {
+        let command = SuggestedCommand::new(words);
+        match admin {
+            Some(_) => print_line!("  {command}"),
+            None => print_line!("  {}", command.option("bootstrap", bootstrap)),
+        }
+    }
 }
 
 /// Only a secured node has a port for SASL.
@@ -222,10 +238,11 @@ async fn serve(
     cluster: &mut LocalCluster,
     output: OutputFormat,
     admin: Option<&Path>,
+    bucket: Option<&Path>,
 ) -> Result<(), CommandFailure> {
     let started = Instant::now();
     members::start(cluster, admin).await?;
-    report_ready(cluster, started.elapsed(), output, admin).await;
+    report_ready(cluster, started.elapsed(), output, admin, bucket).await;
     let mut restarts: BTreeMap<u32, Restart> = BTreeMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
@@ -297,10 +314,13 @@ fn with_earlier(data: &Path, base_port: Option<u16>) -> Result<(u16, Option<u16>
     )))
 }
 
+fn earlier_config(data: &Path) -> Option<Config> {
+    Config::parse(&read_text_file(&data.join("node-1.toml")).ok()?, []).ok()
+}
+
 /// Returns the base port and node count of the cluster whose data is in this folder.
 fn earlier(data: &Path) -> Option<(u16, u16)> {
-    let text = read_text_file(&data.join("node-1.toml")).ok()?;
-    let config = Config::parse(&text, []).ok()?;
+    let config = earlier_config(data)?;
     let (_, port) = config.listen.client.rsplit_once(':')?;
     Some((port.parse().ok()?, u16::try_from(config.nodes.len()).ok()?))
 }

@@ -64,7 +64,7 @@ fn with_layout(command: Command, parent: &str, parent_has_shared: bool) -> Comma
 }
 
 fn examples_of(command: &Command, path: &str) -> Vec<&'static str> {
-    if !command.has_subcommands() {
+    if !command.is_subcommand_required_set() {
         return examples::of(path).collect();
     }
     let first_of = |subcommand: &Command| {

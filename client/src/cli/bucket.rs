@@ -1,0 +1,218 @@
+//! `cluster bucket`: checks the bucket from every node, and claims it on request.
+
+use std::collections::BTreeMap;
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+
+use super::Context;
+use super::exit::{EXIT_CODES, Exit, Failure};
+use super::output::{listed, or_dash, printable, rendered, table};
+use crate::admin::words::rfc3339;
+use crate::admin::{Admin, BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket};
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct BucketArguments {
+    #[command(subcommand)]
+    command: Option<BucketCommand>,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+enum BucketCommand {
+    /// Go on with the bucket as it is, although another cluster has claimed it or the claim is gone
+    #[command(after_help = EXIT_CODES)]
+    Claim {
+        /// Claim it, and let this cluster delete the objects that it does not know. Without this,
+        /// the command only explains that
+        #[arg(long)]
+        accept_loss: bool,
+    },
+}
+
+#[derive(Debug, Serialize)]
+struct CheckOutput {
+    usable: bool,
+    cluster_id: String,
+    claim_number: Option<i64>,
+    nodes: Vec<NodeBucket>,
+    backups: Vec<BackupInBucket>,
+    problems: Vec<String>,
+    /// For information only.
+    notes: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct ClaimOutput {
+    claimed: bool,
+}
+
+pub(super) async fn run(
+    admin: &Admin,
+    arguments: &BucketArguments,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    if let Some(BucketCommand::Claim { accept_loss }) = arguments.command {
+        if accept_loss {
+            admin.claim_bucket().await?;
+        }
+        context.out.either(&ClaimOutput { claimed: accept_loss }, claim_text)?;
+        return Ok(Exit::Done);
+    }
+    let output = judged(admin.check_bucket().await?);
+    context.out.either(&output, check_text)?;
+    Ok(if output.usable { Exit::Done } else { Exit::Different })
+}
+
+fn claim_text(output: &ClaimOutput) -> String {
+    let text = if output.claimed {
+        "The cluster has claimed the bucket. Uploads and sweeps go on within seconds: see \
+         `waymark cluster bucket`."
+    } else {
+        "Nothing has changed. A cluster claims its bucket by itself, and stops using it when the \
+         claim is gone or higher than its own.\n\
+         With the claim, this cluster deletes every upload in its folder that neither it nor a \
+         backup knows. A cluster on copies of the same disks then loses offloaded records, and so \
+         does a newer state of this one. A claim brings no missing object back.\n\
+         Check bucket.url on all nodes, and stop any such cluster for good. Then repeat the \
+         command with --accept-loss."
+    };
+    text.to_owned()
+}
+
+fn fault_text(fault: &FailedStep) -> String {
+    let step = match fault.step {
+        BucketStep::Write => "a write",
+        BucketStep::Read => "a read",
+        BucketStep::ReadRange => "a read of a range",
+        BucketStep::ConditionalWrite => "a conditional write",
+        BucketStep::List => "a listing",
+        BucketStep::Delete => "a deletion",
+        BucketStep::Other => "a request",
+    };
+    format!("{step} fails: {}", fault.message)
+}
+
+fn stops_tiering(fault: &FailedStep) -> bool {
+    fault.step != BucketStep::ConditionalWrite
+}
+
+/// States each message once, with all nodes that have it.
+fn by_message(
+    nodes: &[NodeBucket],
+    messages_of: impl Fn(&NodeBucket) -> Vec<String>,
+) -> Vec<String> {
+    let mut grouped: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+    for node in nodes {
+        for message in messages_of(node) {
+            grouped.entry(message).or_default().push(node.node_id);
+        }
+    }
+    let line = |(message, nodes): (String, Vec<i32>)| {
+        format!("{} {}: {message}", if nodes.len() == 1 { "node" } else { "nodes" }, listed(&nodes))
+    };
+    grouped.into_iter().map(line).collect()
+}
+
+fn problems_of(node: &NodeBucket) -> Vec<String> {
+    let faults: Vec<String> =
+        node.faults.iter().filter(|fault| stops_tiering(fault)).map(fault_text).collect();
+    // The check has found the cause of the node's own error.
+    let error = node.error.clone().filter(|_| faults.is_empty());
+    node.unchecked.clone().into_iter().chain(faults).chain(error).collect()
+}
+
+fn judged(check: BucketCheck) -> CheckOutput {
+    let BucketCheck { cluster_id, claim_number, nodes, backups, backups_error } = check;
+    let mut problems = by_message(&nodes, problems_of);
+    let mut notes = by_message(&nodes, |node| {
+        node.faults.iter().filter(|fault| !stops_tiering(fault)).map(fault_text).collect()
+    });
+    if problems.is_empty() {
+        problems.extend(backups_error.map(|why| format!("the backups cannot be listed: {why}")));
+    }
+    if problems.is_empty() && claim_number.is_none() {
+        let note = "the cluster has yet to claim the bucket, so no topic can become tiered. If that \
+                    lasts, see whether `waymark cluster upgrade` lists tiered-storage as active";
+        notes.push(note.to_owned());
+    }
+    let (usable, cluster_id) = (problems.is_empty(), cluster_id.to_string());
+    CheckOutput { usable, cluster_id, claim_number, nodes, backups, problems, notes }
+}
+
+fn yes_or_no(holds: bool) -> &'static str {
+    if holds { "yes" } else { "no" }
+}
+
+fn check_text(output: &CheckOutput) -> String {
+    let mut nodes = table(["node", "bucket", "check", "sees claim", "backlog bytes", "last sweep"]);
+    for node in &output.nodes {
+        let known = |text: String| or_dash(node.unchecked.is_none().then_some(text));
+        let has_passed = !node.faults.iter().any(stops_tiering);
+        nodes.add_row([
+            node.node_id.to_string(),
+            or_dash(node.url.as_ref()),
+            known(if has_passed { "passed" } else { "FAILED" }.to_owned()),
+            known(yes_or_no(node.has_claim).to_owned()),
+            known(node.backlog_bytes.to_string()),
+            or_dash(node.last_sweep_ms.map(rfc3339)),
+        ]);
+    }
+    let verdict = if output.usable { "usable" } else { "NOT usable" };
+    let (folder, claim) = (&output.cluster_id, or_dash(output.claim_number));
+    let mut lines = vec![format!("{verdict}  folder {folder}  claim {claim}"), rendered(&nodes)];
+    if !output.backups.is_empty() {
+        let mut backups = table(["backup", "restorable", "locked"]);
+        for backup in &output.backups {
+            backups.add_row([
+                backup.name.as_str(),
+                yes_or_no(backup.restorable),
+                yes_or_no(backup.locked),
+            ]);
+        }
+        lines.push(rendered(&backups));
+    }
+    lines.extend(output.problems.iter().map(|problem| printable(problem).to_string()));
+    lines.extend(output.notes.iter().map(|note| format!("note: {}", printable(note))));
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use waymark_proto::ids::ClusterId;
+
+    use super::*;
+
+    /// Judges three nodes, of which the last two fail in this step.
+    fn failing_in(step: BucketStep) -> CheckOutput {
+        let node = |node_id: i32| {
+            let fault = FailedStep { step, message: "denied\n".to_owned() };
+            let faults = Vec::from_iter((node_id > 1).then_some(fault));
+            NodeBucket { node_id, faults, ..NodeBucket::default() }
+        };
+        judged(BucketCheck {
+            cluster_id: ClusterId([1; 16]),
+            claim_number: Some(3),
+            nodes: (1..=3).map(node).collect(),
+            backups: Vec::new(),
+            backups_error: None,
+        })
+    }
+
+    #[test]
+    fn a_failed_step_of_a_bucket_check_is_named_once_with_its_nodes() {
+        let output = failing_in(BucketStep::Delete);
+        assert_eq!(
+            output.problems,
+            [format!("nodes {}: a deletion fails: denied\n", listed(&[2, 3]))]
+        );
+        let text = check_text(&output);
+        assert!(text.starts_with("NOT usable") && !text.contains("denied\n"), "{text}");
+    }
+
+    #[test]
+    fn a_bucket_without_conditional_writes_is_usable_with_a_note() {
+        let output = failing_in(BucketStep::ConditionalWrite);
+        assert!(output.usable && output.notes[0].contains("a conditional write"), "{output:?}");
+    }
+}

@@ -1,0 +1,79 @@
+//! Finds the backup that `--bucket` names, in the bucket of a node's configuration.
+
+use std::fmt::Display;
+use std::str::FromStr;
+
+use waymark_client::cli::{Failure, HostCommand};
+use waymark_node::config::Config;
+use waymark_node::env::Compute;
+use waymark_node::node::open_bucket;
+use waymark_node::storage::backup::{BackupError, BucketBackup, list_in_bucket};
+use waymark_node::storage::bundles::BundleStore;
+use waymark_proto::ids::ClusterId;
+use waymark_proto::printable::printable;
+
+/// The most backups that an error lists.
+const MOST_LISTED: usize = 40;
+
+/// The value of `--bucket`: `NAME` or `CLUSTER_ID/NAME`.
+#[derive(Debug, Clone)]
+pub(super) struct BackupAddress {
+    pub(super) cluster: Option<ClusterId>,
+    pub(super) name: String,
+}
+
+impl FromStr for BackupAddress {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text.contains(":/") {
+            return Err("this names a backup; its bucket is bucket.url in --config".to_owned());
+        }
+        let (cluster, name) =
+            text.split_once('/').map_or((None, text), |(id, name)| (Some(id), name));
+        let cluster = cluster.map(ClusterId::from_str).transpose();
+        let cluster =
+            cluster.map_err(|error| format!("before a `/` comes a cluster id: {error}"))?;
+        BucketBackup::check_name(name).map_err(|error| error.to_string())?;
+        Ok(Self { cluster, name: name.to_owned() })
+    }
+}
+
+pub(super) fn refused(why: impl Display) -> Failure {
+    HostCommand::unusable(why.to_string())
+}
+
+/// Opens the configured bucket. Makes no request.
+pub(super) fn open_store(config: &Config) -> Result<BundleStore, Failure> {
+    let unset = || refused("bucket.url is not set: give --config the file of a node that has it");
+    let bucket = open_bucket(config).map_err(refused)?.ok_or_else(unset)?;
+    Ok(BundleStore::new(bucket, config.bucket.clone(), Compute::Threads))
+}
+
+/// Returns the failure for a backup that is not there, with those that are.
+pub(super) async fn not_found(store: &BundleStore, problem: &str) -> Failure {
+    match existing(store).await {
+        Err(error) => refused(error),
+        Ok(found) if found.is_empty() => {
+            refused(format!("{problem}, and the bucket has no backup at all: check bucket.url"))
+        }
+        Ok(found) => refused(format!("{problem}. The bucket has:\n  {}", found.join("\n  "))),
+    }
+}
+
+async fn existing(store: &BundleStore) -> Result<Vec<String>, BackupError> {
+    let mut folders = store.bucket().list_folders("").await?;
+    folders.sort();
+    let mut found = Vec::new();
+    for cluster in folders.iter().filter_map(|folder| folder.parse::<ClusterId>().ok()) {
+        for backup in list_in_bucket(store.bucket(), cluster).await? {
+            if found.len() == MOST_LISTED {
+                found.push("and more".to_owned());
+                return Ok(found);
+            }
+            let state = if backup.has_index { "" } else { " (unfinished)" };
+            found.push(format!("{cluster}/{}{state}", printable(&backup.name)));
+        }
+    }
+    Ok(found)
+}
