@@ -2,8 +2,8 @@
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
 # Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
-# for compaction, security, moves, schemas, queues, which needs Go, mirror, which needs a JDK with Maven, and console,
-# which needs Chromium and `npm ci` in client/console.
+# for compaction, security, moves, schemas, queues, which needs Go, mirror, which needs a JDK with Maven,
+# tiering, which needs micromamba, curl and Python 3, and console, which needs Chromium and `npm ci` in client/console.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
 cd "$(dirname "$0")/.."
@@ -62,7 +62,7 @@ TOML
 }
 
 stop() {
-    for node in 1 2 3 4 watch; do kill "$(cat "$folder/$node.pid" 2> /dev/null)" 2> /dev/null || true; done
+    for node in 1 2 3 4 5 watch s3 delay; do kill "$(cat "$folder/$node.pid" 2> /dev/null)" 2> /dev/null || true; done
     wait
     rm -rf "$folder"
 }
@@ -256,8 +256,9 @@ queues() {
 
 . tests/bench-mirror.sh
 . tests/bench-schemas.sh
+. tests/bench-tiering.sh
 
-for part in ${ONLY:-load beside passes security moves mirror schemas queues console}; do
+for part in ${ONLY:-load beside passes security moves mirror schemas queues tiering console}; do
     $part
     stop
 done

@@ -3,7 +3,7 @@
 # install.sh [NAME…]: without a name, all of them. Several processes may ask for one library at once.
 #
 # The folder has, for maven: lib/*.jar. For pip: bin/python. For go: go.mod and go.sum, to be copied beside a program.
-# For npm: node_modules. Callers keep their own files elsewhere.
+# For npm: node_modules. For conda: env/bin. Callers keep their own files elsewhere.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 pins=$PWD/tests/libraries/pins.txt
@@ -51,6 +51,8 @@ with_go() {
 }
 
 with_npm() { npm install --prefix=. --silent --no-audit --no-fund "$@"; }
+
+with_conda() { micromamba create --yes --quiet --prefix "$PWD/env" --override-channels --channel conda-forge "$@"; }
 
 install() {
     local pin folder

@@ -34,6 +34,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("VerifyStateRequest", "cluster.rs", "timeout_ms"),
     ("TransferLeadersRequest", "cluster.rs", "moves timeout_ms"),
     ("LeaderMove", "cluster.rs", "topic partition to_node"),
+    ("DescribeTiersRequest", "bucket.rs", "topic"),
     ("DescribeCompactionRequest", "compaction.rs", "topic"),
     ("EraseKeyRequest", "compaction.rs", "topic partition key erasure_id timeout_ms"),
     ("EraseFilesRequest", "compaction.rs", "topic node erasure_id timeout_ms"),

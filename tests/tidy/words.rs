@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use waymark_node_base::coverage_marks::{
     STATES, STATES_AFTER_DAMAGE, STATES_OF_COMPACTION, STATES_OF_ELASTICITY, STATES_OF_REFERENCES,
-    STATES_OF_TRANSACTIONS,
+    STATES_OF_TIERING, STATES_OF_TRANSACTIONS,
 };
 
 use crate::source::{Finding, RustFile, TextFile, closing, whole_words};
@@ -195,6 +195,7 @@ pub(crate) fn check_marks(file: &RustFile) -> Vec<Finding> {
         STATES_OF_COMPACTION,
         STATES_OF_ELASTICITY,
         STATES_OF_REFERENCES,
+        STATES_OF_TIERING,
         STATES_OF_TRANSACTIONS,
     ]
     .concat();

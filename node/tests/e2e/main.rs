@@ -14,6 +14,8 @@ macro_rules! skipped {
 
 mod admin;
 mod backup;
+mod bucket_backup;
+mod bucket_commands;
 mod cluster;
 mod cluster_backup;
 mod commands;
@@ -71,6 +73,7 @@ mod shutdown;
 mod single_node;
 mod slips;
 mod startup;
+mod tiering;
 mod transactions;
 mod unreachable;
 mod upgrade;

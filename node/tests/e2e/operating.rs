@@ -28,7 +28,7 @@ const RUN: [(&str, usize); 4] =
 
 /// The first lines of the blocks that are not run, and the commands in the text that are not, each
 /// with the reason.
-const NOT_RUN: [(&str, &str); 12] = [
+const NOT_RUN: [(&str, &str); 13] = [
     (
         "kubectl get pods --selector app.kubernetes.io/instance=waymark --output wide",
         "it needs Kubernetes; deploy/checks lists the racks",
@@ -36,6 +36,10 @@ const NOT_RUN: [(&str, &str); 12] = [
     (
         "helm install waymark deploy/helm/waymark --set image.repository=REGISTRY/waymark,antiAffinity=required",
         "it needs Kubernetes; deploy/checks installs the chart",
+    ),
+    (
+        "kubectl create secret generic waymark-bucket --from-env-file keys.env",
+        "it needs Kubernetes; deploy/checks renders these values",
     ),
     ("waymark bench disk FOLDER --writers 1", "it needs an idle machine; tests/bench.sh runs it"),
     ("waymark bench throughput", "it needs an idle machine; tests/bench.sh runs it"),

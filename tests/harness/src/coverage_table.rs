@@ -61,6 +61,7 @@ pub fn states() -> impl Iterator<Item = &'static str> {
         .iter()
         .chain(coverage_marks::STATES_OF_COMPACTION)
         .chain(coverage_marks::STATES_OF_TRANSACTIONS)
+        .chain(coverage_marks::STATES_OF_TIERING)
         .chain(queued::STATES)
         .copied()
         .chain(admin_workload::CHORES);

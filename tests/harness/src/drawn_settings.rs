@@ -91,6 +91,19 @@ pub const NODE: [Drawn; 55] = [
     drawn("node", "transaction.ended_producers", OneOf(&["1", "10000"])),
 ];
 
+/// Node settings of the storms that have a bucket.
+pub const BUCKET: [Drawn; 9] = [
+    drawn("node", "bucket.bundle_chunks", Within("2 to 48")),
+    drawn("node", "bucket.cache_bytes", Within("48 to 512 KiB")),
+    drawn("node", "bucket.chunk_bytes", Within("3,000 to 16,000 B")),
+    drawn("node", "bucket.claim_interval", Within("300 ms to 1.5 s")),
+    drawn("node", "bucket.local_retention", Within("0 to 2 s")),
+    drawn("node", "bucket.read_rate", Within("4 to 64 MiB")),
+    drawn("node", "bucket.request_timeout", Within("300 ms to 3 s")),
+    drawn("node", "bucket.sweep_interval", Within("500 ms to 5 s")),
+    drawn("node", "bucket.upload_rate", Within("1 to 16 MiB")),
+];
+
 /// Settings of the topic that all clients use.
 pub const TOPIC: [Drawn; 13] = [
     drawn("topic", "cleanup.policy", OneOf(&["delete"])),
@@ -122,6 +135,11 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("broker.auto_create_topics", "clients of a simulation speak Waymark's own protocol"),
     ("broker.client_assigned_groups", "the members of a run choose by their assignor"),
     ("broker.max_producers", "the tests of the broker reach this limit"),
+    ("bucket.ca_file", "a simulated node is given its bucket"),
+    ("bucket.credentials", "a simulated node is given its bucket"),
+    ("bucket.endpoint", "a simulated node is given its bucket"),
+    ("bucket.region", "a simulated node is given its bucket"),
+    ("bucket.url", "a simulated node is given its bucket"),
     ("cluster.id", "the scenario `grow` shows that a seed finds its cluster without it"),
     ("cluster.partitions", "every topic of a run says how many partitions it wants"),
     ("cluster.replace_after", "the scenario `shrink` sets it"),
@@ -150,7 +168,13 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
 
 /// Returns all randomized settings.
 pub fn all() -> impl Iterator<Item = &'static Drawn> {
-    NODE.iter().chain(&TOPIC)
+    NODE.iter().chain(&TOPIC).chain(&BUCKET)
+}
+
+/// Returns the counter names of the values that a run has.
+pub(crate) fn counted(seed: u64, draws_bucket: bool) -> Vec<String> {
+    let drawn = NODE.iter().chain(&TOPIC).chain(BUCKET.iter().filter(|_| draws_bucket));
+    drawn.map(|setting| setting.name(setting.by(seed))).collect()
 }
 
 /// Returns the counter name of every value of every setting.
@@ -198,9 +222,14 @@ mod tests {
 
     use super::*;
 
-    /// The compacted topic and the scenarios of mirrors, schemas and queues choose these
-    /// themselves.
-    const OF_SIDE_TOPICS: [&str; 10] = [
+    /// The compacted and tiered topics and the scenarios of mirrors, schemas and queues choose
+    /// these themselves.
+    const OF_SIDE_TOPICS: [&str; 15] = [
+        "local.retention.bytes",
+        "local.retention.ms",
+        "remote.log.copy.disable",
+        "remote.log.delete.on.disable",
+        "remote.storage.enable",
         "errors.deadletterqueue.group.enable",
         "confluent.key.schema.validation",
         "confluent.key.subject.name.strategy",
@@ -230,7 +259,7 @@ mod tests {
             })
             .collect();
         let reasons = NOT_DRAWN.iter().map(|(key, _)| (*key).to_owned());
-        let (drawn, not) = (keys(&NODE), reasons.collect::<BTreeSet<_>>());
+        let (drawn, not) = (&keys(&NODE) | &keys(&BUCKET), reasons.collect::<BTreeSet<_>>());
         assert!(drawn.is_disjoint(&not), "a reason is out of date");
         assert_eq!(&drawn | &not, there_are);
         let of_topics = TOPIC_KEYS.iter().filter(|key| !OF_SIDE_TOPICS.contains(&key.name));

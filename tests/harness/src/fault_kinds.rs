@@ -39,6 +39,8 @@ pub(crate) enum FaultKind {
     Members,
     /// Nodes join and leave, or replicas move between them.
     Nodes,
+    /// Requests to the bucket fail, or its objects are not the cluster's alone.
+    Bucket,
 }
 
 /// Returns the kinds of faults possible in a run of this plan.
@@ -90,6 +92,7 @@ fn of_class(class: FaultClass) -> &'static [FaultKind] {
             FaultKind::CheckpointRots,
         ],
         FaultClass::NodeChanges => &[FaultKind::Nodes],
+        FaultClass::Bucket => &[FaultKind::Bucket],
         FaultClass::Retention => &[FaultKind::Retention],
         FaultClass::LeaderTransfer => &[FaultKind::Moves],
         FaultClass::ClockJump | FaultClass::Overload | FaultClass::TopicChurn => &[],

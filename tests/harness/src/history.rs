@@ -66,6 +66,8 @@ pub enum Event {
     ShownSince { partition: u32, offset: u64, end: u64, node: u32 },
     /// A reader received corrupt bytes; `what` is the client's error message.
     DamageGiven { what: String },
+    /// A read or a lookup of the tiered topic differs from its reference.
+    WrongAcrossTiers { what: String },
     /// A request got two responses, because the client or a relay repeated it.
     AnsweredAgain(RepeatedAnswer),
     /// An event of the run's consumer group.

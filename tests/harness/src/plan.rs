@@ -10,6 +10,7 @@ use rand::{Rng, SeedableRng};
 use crate::binary;
 use crate::scenarios::declaration::{Scenario, Workloads};
 use crate::scenarios::profile::Profile;
+use crate::sim_cluster::tiers::BucketNeeds;
 use crate::sim_cluster::topology::Elasticity;
 use crate::sim_cluster::{KafkaClients, SimCluster};
 use crate::swarm::FaultClass;
@@ -19,7 +20,7 @@ pub const STORM_SECONDS: u64 = 60;
 
 /// The storms that have a workload: those whose seeds leave one of these remainders. The divisors
 /// have no common factor, so that all combinations occur. Recorded seeds depend on these numbers.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StormShare {
     divisor: u64,
     remainders: &'static [u64],
@@ -36,6 +37,7 @@ impl StormShare {
     pub(crate) const MIRROR: Self = Self { divisor: 17, remainders: &[6, 13] };
     pub(crate) const SCHEMAS: Self = Self { divisor: 19, remainders: &[4, 8] };
     pub(crate) const QUEUES: Self = Self { divisor: 23, remainders: &[5, 11, 13, 18, 19] };
+    pub(crate) const TIERING: Self = Self { divisor: 29, remainders: &[6, 12, 17, 20, 26] };
 }
 
 /// Cluster size of most storms.
@@ -87,15 +89,23 @@ impl Plan {
         if !self.scenario().is_storm() {
             return Vec::new();
         }
-        let drawn = crate::swarm::fault_schedule(self.seed, &self.only).into_iter();
+        let has_bucket = self.is_in(StormShare::TIERING);
+        let drawn = crate::swarm::fault_schedule(self.seed, &self.only, has_bucket).into_iter();
         drawn.filter(|(class, _)| !self.without.contains(class)).collect()
     }
 
     /// Returns whether the run is one of these storms.
     pub(crate) fn is_in(&self, storms: StormShare) -> bool {
+        let is_drawn = storms.remainders.contains(&(self.seed % storms.divisor));
+        let in_turn = match self.seed / 2 % 3 {
+            0 => StormShare::COMPACTED_TOPIC,
+            1 => StormShare::TRANSACTIONS,
+            _ => StormShare::QUEUES,
+        };
         match self.scenario().workloads() {
             None => false,
-            Some(Workloads::Drawn) => storms.remainders.contains(&(self.seed % storms.divisor)),
+            Some(Workloads::Drawn) => is_drawn,
+            Some(Workloads::Tiered) => is_drawn || [StormShare::TIERING, in_turn].contains(&storms),
             Some(Workloads::All) => true,
         }
     }
@@ -162,6 +172,9 @@ impl Plan {
             .with_kafka_clients(self.kafka_clients());
         if classes.contains(&FaultClass::CallFaults) {
             cluster = cluster.with_faulty_calls();
+        }
+        if self.is_in(StormShare::TIERING) {
+            cluster = cluster.with_bucket(BucketNeeds::Drawn);
         }
         // With skew, a change of the nodes makes the majority's time jump, and the lifetime of
         // tombstones could not be checked.

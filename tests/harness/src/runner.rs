@@ -14,11 +14,11 @@ use crate::log_client::Clients;
 use crate::oracle::{Violation, judge, judge_unfinished};
 use crate::plan::Plan;
 use crate::readers::Names;
-use crate::scenarios;
 use crate::sim_cluster::{KafkaClients, SimCluster};
 use crate::sim_hosts::{Broken, SimHosts};
 use crate::sim_run::SimRun;
 use crate::workload::{Load, Preparation};
+use crate::{scenarios, tiered};
 
 /// Deadline for repairs after the final read, by which all damage has been detected.
 const REPAIRED_WITHIN: Duration = Duration::from_secs(60);
@@ -124,5 +124,6 @@ fn play(plan: &Plan, sim: &mut SimRun) -> Result<bool, Broken> {
     read_everything(sim)?;
     let why = format!("{REPAIRED_WITHIN:?} after all was read, damage is left");
     sim.hosts.wait_until(REPAIRED_WITHIN, &why, || sim.cluster.open_damage() == 0)?;
+    tiered::at_rest::check(sim)?;
     group_run.map_or(Ok(true), |group_run| group_run.end(sim))
 }

@@ -31,7 +31,7 @@ impl Machines {
         new
     }
 
-    pub(super) fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
@@ -55,7 +55,7 @@ impl Machines {
     }
 
     /// Gives the configured nodes TLS and ACLs. Commands run as the administrator from now on.
-    pub(super) fn secure(&self) {
+    pub(crate) fn secure(&self) {
         self.run("waymark cert init certs $(printf -- '--config %s ' node-*.toml)");
         self.run("for it in node-*.toml; do cp certs/${it%.toml}/node.toml $it; done");
     }
@@ -67,7 +67,7 @@ impl Machines {
     }
 
     /// Starts the nodes that are down.
-    pub(super) fn launch(&mut self) {
+    pub(crate) fn launch(&mut self) {
         for id in 1..=self.addresses.len() {
             let mut node = self
                 .shell(&format!("exec waymark node --until-stdin-closes --config node-{id}.toml"));
@@ -78,19 +78,19 @@ impl Machines {
         }
     }
 
-    pub(super) fn kill(&mut self, id: usize) {
+    pub(crate) fn kill(&mut self, id: usize) {
         if let Some(mut node) = self.running.remove(&id) {
             // It may have ended already, which the test notices by itself.
             let _ = (node.kill(), node.wait());
         }
     }
 
-    pub(super) fn kill_all(&mut self) {
+    pub(crate) fn kill_all(&mut self) {
         (1..=self.addresses.len()).for_each(|id| self.kill(id));
     }
 
     /// Returns a command whose standard output also has its errors.
-    pub(super) fn shell(&self, line: &str) -> Command {
+    pub(crate) fn shell(&self, line: &str) -> Command {
         let program = Program::Current.path();
         let (programs, path) =
             (program.parent().unwrap().display(), std::env::var("PATH").unwrap());

@@ -17,9 +17,14 @@ const PAGE: &str = include_str!("../../../../docs/backup.md");
 const BACKUP: &str = "waymark cluster backup monday";
 const RESTORE: &str = "waymark cluster restore monday --name first-attempt --config node-1.toml";
 
+/// Returns the page's commands for a backup in the bucket, or all others.
+pub(crate) fn page_steps(in_bucket: bool) -> impl Iterator<Item = (&'static str, &'static str)> {
+    steps(PAGE).filter(move |(command, _)| command.contains("--bucket") == in_bucket)
+}
+
 /// Runs the page's commands that contain these words, and compares their output with the page.
 fn follow_page(machines: &Machines, part: &str) -> usize {
-    let chosen: Vec<_> = steps(PAGE).filter(|(command, _)| command.contains(part)).collect();
+    let chosen: Vec<_> = page_steps(false).filter(|(command, _)| command.contains(part)).collect();
     for (command, shown) in &chosen {
         let printed = machines.run(command);
         assert!(shown.trim() == "…" || words(&printed) == words(shown), "{command}: {printed}");
@@ -28,17 +33,17 @@ fn follow_page(machines: &Machines, part: &str) -> usize {
 }
 
 /// Appends records of 1,000 bytes, in batches that are large enough to stay in the journal.
-fn produce(machines: &Machines, records: u32) {
+pub(crate) fn produce(machines: &Machines, records: u32) {
     machines.run(&format!("seq -f %01000.0f {records} | waymark produce orders -z none"));
 }
 
 /// Returns a checksum of a topic's records with their partitions, offsets, keys and times.
-fn records(machines: &Machines, topic: &str) -> String {
+pub(crate) fn records(machines: &Machines, topic: &str) -> String {
     let read = format!("waymark consume {topic} --from beginning -e --output json");
     machines.run(&format!("{read} 2> notes | sort | cksum"))
 }
 
-async fn wait_for(machines: &Machines, condition: &str) {
+pub(crate) async fn wait_for(machines: &Machines, condition: &str) {
     let holds = async || machines.shell(condition).output().unwrap().status.success();
     eventually(condition, async || holds().await.then_some(()).ok_or("it fails")).await;
 }
@@ -88,7 +93,7 @@ async fn the_page_restores_a_secured_cluster_of_three_nodes_onto_four() {
     }
     machines.start();
     followed += follow_page(&machines, "health") + follow_page(&machines, "verify");
-    assert_eq!(followed, steps(PAGE).count());
+    assert_eq!(followed, page_steps(false).count());
     assert_eq!(content(&machines), before);
     machines.run("[ $(waymark consume orders --group billing -e | wc -l) = 1400 ]");
     machines.run("waymark consume orders --from beginning -n 1 --profile user");

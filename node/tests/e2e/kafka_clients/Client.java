@@ -1,6 +1,7 @@
 // A program on Kafka's Java library: Client produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP [PROTOCOL [ASSIGNOR]],
 // or steps ADDRESS. The consumer leaves its group at SIGTERM. steps.rs describes the steps.
 // compaction.rs describes the command read, and exactly_once.rs the command copy.
+// A start of the command read is an offset, or @ and a time in Unix ms.
 // The variable CLIENT_SETTINGS may name a file of further settings.
 
 import java.io.FileReader;
@@ -93,7 +94,9 @@ public class Client {
         try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
             consumer.assign(List.of(partition));
             for (String start : starts) {
-                consumer.seek(partition, Long.parseLong(start));
+                long number = Long.parseLong(start.replace("@", ""));
+                boolean isTime = start.startsWith("@");
+                consumer.seek(partition, isTime ? consumer.offsetsForTimes(Map.of(partition, number)).get(partition).offset() : number);
                 while (consumer.position(partition) <= last) {
                     for (ConsumerRecord<String, String> record : consumer.poll(Duration.ofMillis(100))) {
                         System.out.println(record.offset() + " " + record.key() + " " + record.value());

@@ -2,6 +2,7 @@
 
 The consumer leaves its group at SIGTERM. steps.rs describes the steps.
 compaction.rs describes the command read, and exactly_once.rs the command copy.
+A start of the command read is an offset, or @ and a time in Unix ms.
 """
 
 import os
@@ -13,7 +14,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from librdkafka_steps import reaching, steps
+from librdkafka_steps import TIMEOUT, reaching, steps
 
 LEAVING = threading.Event()
 signal.signal(signal.SIGTERM, lambda *_: LEAVING.set())
@@ -71,7 +72,8 @@ def read(address: str, topic: str, last: str, starts: str) -> None:
     settings: dict[str, Any] = {"bootstrap.servers": address, "group.id": "unused", "enable.auto.commit": False}
     consumer = Consumer(settings | {"auto.offset.reset": "error", "fetch.wait.max.ms": 50, "check.crcs": True})
     for start in starts.split(","):
-        consumer.assign([TopicPartition(topic, 0, int(start))])
+        position = [TopicPartition(topic, 0, int(start.removeprefix("@")))]
+        consumer.assign(consumer.offsets_for_times(position, TIMEOUT) if start.startswith("@") else position)
         offset = None
         while offset != int(last):
             if (message := consumer.poll(0.1)) is None:

@@ -84,6 +84,14 @@ class Steps:
         self._producer.commit_transaction(TIMEOUT)
         return "committed"
 
+    def send_and(self, outcome: str, topic: str, value: str) -> object:
+        """Like send, in a transaction of its own. The outcome is commit or abort."""
+        assert self._producer is not None
+        self._producer.begin_transaction()
+        offset = self.send(topic, value)
+        getattr(self._producer, f"{outcome}_transaction")(TIMEOUT)
+        return offset
+
     def consumer(self, group: str, *settings: str) -> None:
         def committed(error: KafkaError | None, _: list[TopicPartition]) -> None:
             self._commits.append(error.name() if error else "stored")

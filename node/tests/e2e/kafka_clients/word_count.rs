@@ -14,6 +14,7 @@ use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::compacted_topic::{FREQUENT_PASSES, compact};
 
 const COUNTS: &str = "counts";
+pub(crate) const STREAMS_CHANGELOG: &str = "word-count-counts-changelog";
 /// In each round, the first word comes once, the second twice, and so on.
 const WORDS: usize = 20;
 
@@ -46,7 +47,20 @@ pub(crate) async fn restores_its_counts(
     ready: &str,
     changelog: &str,
 ) {
-    let (mut cluster, client) = Cluster::start_for_kafka(FREQUENT_PASSES).await.with_topic(2).await;
+    let cluster = Cluster::start_for_kafka(FREQUENT_PASSES).await;
+    restores_on(cluster, name, program, ready, changelog, async |_| {}).await;
+}
+
+/// As [`restores_its_counts`], on this cluster. `between_runs` precedes the changelog's compaction.
+async fn restores_on(
+    cluster: Cluster,
+    name: &str,
+    program: impl Fn() -> Command,
+    ready: &str,
+    changelog: &str,
+    between_runs: impl AsyncFnOnce(&Cluster),
+) {
+    let (mut cluster, client) = cluster.with_topic(2).await;
     cluster.run(&format!("topic create {COUNTS} --partitions 1"));
     let address = cluster.kafka_addresses();
     let start = async |state: &Path| {
@@ -62,6 +76,7 @@ pub(crate) async fn restores_its_counts(
     cluster.kill(leader(&client, changelog).await);
     count_round(&cluster, 2).await;
     let _notes = first.leave().await;
+    between_runs(&cluster).await;
     compact(&cluster, changelog).await;
 
     std::fs::remove_dir_all(&state).unwrap();
@@ -73,19 +88,23 @@ pub(crate) async fn restores_its_counts(
     assert_eq!(beginnings.count(), WORDS, "{name} began anew");
 }
 
+/// Runs [`restores_on`] with Kafka Streams.
+pub(crate) async fn streams_restores_on(
+    streams: &ClientProgram,
+    cluster: Cluster,
+    between_runs: impl AsyncFnOnce(&Cluster),
+) {
+    let folder = tempfile::tempdir().unwrap();
+    let source = folder.path().join("WordCount.java");
+    std::fs::write(&source, include_str!("WordCount.java")).unwrap();
+    let (program, ready) = (|| streams.command_instead(&source), "REBALANCING to RUNNING");
+    restores_on(cluster, streams.package, program, ready, STREAMS_CHANGELOG, between_runs).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "installs Kafka's clients; runs in .ci/run"]
 async fn streams_restores_its_counts_from_a_compacted_changelog() {
     let Some(streams) = ClientProgram::install(STREAMS) else { return };
-    let folder = tempfile::tempdir().unwrap();
-    let source = folder.path().join("WordCount.java");
-    std::fs::write(&source, include_str!("WordCount.java")).unwrap();
-    let program = || streams.command_instead(&source);
-    restores_its_counts(
-        streams.package,
-        program,
-        "REBALANCING to RUNNING",
-        "word-count-counts-changelog",
-    )
-    .await;
+    let cluster = Cluster::start_for_kafka(FREQUENT_PASSES).await;
+    streams_restores_on(&streams, cluster, async |_| {}).await;
 }

@@ -186,6 +186,7 @@ impl Nodes {
         let (stop, stopped) = oneshot::channel();
         let ended = runtime.spawn(async move {
             let env = Env {
+                bucket: None,
                 compute: Compute::Threads,
                 clock: Arc::new(SystemClock),
                 random: Arc::new(Random::from_os()),

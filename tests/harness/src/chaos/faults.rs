@@ -17,6 +17,7 @@ use super::kafka::KafkaLoad;
 use super::network::Endpoint;
 use super::operations::PlannedChange;
 use super::rot::{self, Kind, Part};
+use super::tiers;
 
 /// A node with a damaged identity must refuse to start within this time.
 const REFUSES_WITHIN: Duration = Duration::from_secs(30);
@@ -74,6 +75,8 @@ named_enum! {
         CutCoordinator = "cut-coordinator",
         /// SIGKILL of all clients of one of Kafka's libraries.
         KillClients = "kill-clients",
+        /// The bucket's folder is gone, as when its share is unmounted.
+        NoBucket = "no-bucket",
     }
 }
 
@@ -89,6 +92,7 @@ pub(super) enum Undo {
     Removed { node: u32, files: usize },
     Planned(PlannedChange),
     DeadClients(String),
+    Unmounted,
 }
 
 /// The number of corrupted files, by node and kind.
@@ -128,7 +132,7 @@ impl ChaosFault {
             | Self::RotReferences
             | Self::LostReferences => (100, 1_000),
             Self::Freeze | Self::Cut | Self::Mute | Self::CutLink => (300, 8_000),
-            Self::SlowLink => (2_000, 8_000),
+            Self::SlowLink | Self::NoBucket => (2_000, 8_000),
             Self::FullDisk => (3_000, 8_000),
             // The checks during these faults already make them last long enough.
             Self::FullMajority | Self::Transfer | Self::Drain | Self::Replace => (0, 1_000),
@@ -205,6 +209,7 @@ impl ChaosFault {
             Self::Replace => change(cluster, PlannedChange::Replacement(node)).await,
             Self::CutCoordinator => kafka.cut_coordinator(cluster, random).await.map(Undo::Lost),
             Self::KillClients => kafka.kill(random).await.map(Undo::DeadClients),
+            Self::NoBucket => tiers::set_mounted(cluster, false).map(|()| Undo::Unmounted),
         }
     }
 }
@@ -229,6 +234,7 @@ impl Undo {
             Self::Rotten(_) | Self::Removed { .. } => Ok(()),
             Self::Planned(change) => change.take_back(cluster).await,
             Self::DeadClients(library) => kafka.restart(library).await,
+            Self::Unmounted => tiers::set_mounted(cluster, true),
         }
     }
 }
@@ -245,6 +251,7 @@ impl fmt::Display for Undo {
             Self::Removed { node, files } => write!(f, "node {node} has lost {files} files"),
             Self::Planned(change) => change.fmt(f),
             Self::DeadClients(library) => write!(f, "the clients of {library} are killed"),
+            Self::Unmounted => f.write_str("the bucket's folder is gone"),
         }
     }
 }

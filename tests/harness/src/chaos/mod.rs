@@ -8,6 +8,7 @@
 //! | `network`, `machine`, `cluster` | links, processes and disks of the cluster |
 //! | `faults`, `rot`, `operations` | the injected faults, and an operator's planned changes |
 //! | `kafka` | Kafka's own client libraries: their workloads and their judge |
+//! | `tiers` | the bucket, and whether records have moved there |
 //! | `detection_stats`, `metrics` | whether nodes detected the corruption |
 //! | `runner` | the sequence of a run |
 //! | `catch_up` | a second scenario: a lagging node catches up through interruptions |
@@ -24,6 +25,7 @@ mod network;
 mod operations;
 mod rot;
 mod runner;
+mod tiers;
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
@@ -141,7 +143,11 @@ impl Chaos {
         let folder = tempfile::tempdir()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let make = match self.story {
-            ChaosScenario::Faults { ref only, references, .. } => runner::make(only, references),
+            ChaosScenario::Faults { ref only, references, .. } => {
+                let mut make = runner::make(only, references);
+                make.settings += &tiers::create_bucket(folder.path())?;
+                make
+            }
             ChaosScenario::Away(bytes) => {
                 runtime.block_on(catch_up::has_room(folder.path(), bytes))?;
                 catch_up::make(bytes)

@@ -12,11 +12,11 @@ use rand::{Rng, SeedableRng};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::ChaosEnded;
 use super::cluster::{ChaosCluster, Make, SPARE};
 use super::detection_stats::{Before, DetectionStats};
 use super::faults::{ChaosFault, Undo};
 use super::kafka::{KafkaLoad, KafkaVerdict};
+use super::{ChaosEnded, tiers};
 use crate::checkers::final_read::read_back;
 use crate::context::around;
 use crate::history::History;
@@ -104,6 +104,8 @@ pub(super) async fn run(
     let mut operator = clients.client(random.random());
     in_time("the cluster did not bootstrap", prepare(&mut operator, &LastError::default())).await?;
     let kafka = KafkaLoad::start(cluster, kafka_clients, &mut random).await?;
+    let tiered = Vec::from_iter([RealClients::TOPIC].into_iter().chain(kafka.topic_to_tier()));
+    tiers::enable(cluster, &tiered).await?;
     let possible = possible(cluster, &kafka, only)?;
     let mut tasks = Tasks(SmallRng::seed_from_u64(random.random()));
     let pace = if kafka.has_clients() { Pace::LIGHT } else { Pace::BUSY };
@@ -131,7 +133,11 @@ pub(super) async fn run(
         io::Error::other(format!("after {patience:?}: {what}; last error: {}", trouble.reported()))
     })?;
     who_ended(cluster)?;
-    Ok(ended(history, &fault_counts, &stats, verdict))
+    let mut ended = ended(history, &fault_counts, &stats, verdict);
+    if !ended.is_broken {
+        ended.summary.insert(1, tiers::check_offloaded(cluster, &tiered).await?);
+    }
+    Ok(ended)
 }
 
 fn ended(

@@ -43,6 +43,7 @@ const CHECKPOINT: &[FaultKind] = &[FaultKind::CheckpointRots, FaultKind::DiskLie
 const RECORDS: &[FaultKind] =
     &[FaultKind::RecordsRot, FaultKind::JournalRots, FaultKind::DiskLies, FaultKind::ReadsFail];
 const NODES: &[FaultKind] = &[FaultKind::Nodes];
+const BUCKET: &[FaultKind] = &[FaultKind::Bucket];
 const SHORT: &[FaultKind] = &[FaultKind::Retention];
 const SLOW: &[FaultKind] = &[FaultKind::DiskSlow, FaultKind::DiskFull, FaultKind::Cut];
 
@@ -294,11 +295,21 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
         "waymark_node_broker::compaction",
         &[
             expected("cannot compact a partition", DISK, "disks fail, or run full"),
+            expected("cannot compact a partition", BUCKET, "its bundles cannot be read or written"),
             expected(
                 "cannot compact a partition",
                 RECORDS,
                 "a pass meets damage before its repair",
             ),
+        ],
+    ),
+    (
+        "waymark_node_broker::tiering",
+        &[
+            expected("cannot use the bucket", BUCKET, "it fails, or has another claim"),
+            expected("cannot upload segments", BUCKET, "puts fail, or read back differently"),
+            expected("cannot upload segments", DISK, "disks fail reads"),
+            expected("cannot upload segments", RECORDS, "an upload meets damage before its repair"),
         ],
     ),
     (

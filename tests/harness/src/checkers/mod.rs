@@ -1,6 +1,7 @@
 //! Checks made during a run and at its end. `invariants` checks the client history.
 
 pub mod ack_checker;
+pub(crate) mod bucket_checker;
 mod expected_log_lines;
 pub(crate) mod final_read;
 pub mod lateness;

@@ -16,8 +16,8 @@ use crate::checkers::state_checker::StateChecker;
 use crate::oracle::Violation;
 use crate::replica_snapshot::ReplicaSnapshot;
 
-/// Each rule's id and description. `membership_checker` checks the last three.
-pub const RULES: [(&str, &str); 12] = [
+/// Each rule's id and description. `membership_checker` and `bucket_checker` check the last four.
+pub const RULES: [(&str, &str); 13] = [
     ("R1", "a leader that restarts never reuses its term, so no log id is given twice"),
     ("R2", "all replicas apply the same entry at an index, for ever"),
     ("R3", "logs that share an entry share the one before it"),
@@ -33,6 +33,7 @@ pub const RULES: [(&str, &str); 12] = [
         "members change one step at a time, to new ids that have caught up, and keep the leader",
     ),
     ("S27", "the catalog names the voters; no assigned replica is deleted, no removed one elected"),
+    ("S36", "each object that the newest state or a running backup names is whole, in every step"),
 ];
 /// If a log is new or jumps ahead, only this many of its newest entries are compared.
 const MOST_AT_ONCE: u64 = 256;

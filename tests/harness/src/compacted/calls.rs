@@ -1,4 +1,4 @@
-//! Raw produce and fetch calls on the compacted topic. A caller stays with a node for as long as it
+//! Raw produce and fetch calls on one partition. A caller stays with a node for as long as it
 //! answers, so it also believes a deposed leader.
 
 use std::time::Duration;
@@ -16,21 +16,32 @@ use crate::sim_cluster::single_calls::SingleCalls;
 
 const ATTEMPT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(15);
+/// How long a fetch waits for the bucket.
+const COLD_WAIT_MS: i32 = 300;
 
 /// A caller of one partition.
 #[derive(Debug)]
-pub(super) struct PartitionCaller {
-    pub(super) topic: TopicId,
+pub(crate) struct PartitionCaller {
+    topic: TopicId,
     pub(super) partition: i32,
     /// One for each node, the current one first.
-    pub(super) nodes: Vec<SingleCalls>,
+    pub(crate) nodes: Vec<SingleCalls>,
+    /// A fetch may have to wait for the bucket.
+    is_tiered: bool,
 }
 
 /// The answer to a fetch.
 #[derive(Debug)]
-pub(super) enum Fetched {
-    Batches { batches: Bytes, high_watermark: i64 },
+pub(crate) enum Fetched {
+    Batches {
+        batches: Bytes,
+        high_watermark: i64,
+    },
     BelowStart(i64),
+    /// The offset is refused, though it is not below the log start.
+    OutOfRange,
+    /// The records are still on their way from the bucket.
+    Loading,
 }
 
 fn timed<M>(message: M) -> Request<M> {
@@ -40,6 +51,14 @@ fn timed<M>(message: M) -> Request<M> {
 }
 
 impl PartitionCaller {
+    pub(crate) fn new(topic: TopicId, partition: i32, nodes: Vec<SingleCalls>) -> Self {
+        Self { topic, partition, nodes, is_tiered: false }
+    }
+
+    pub(crate) fn of_tiers(self, is_tiered: bool) -> Self {
+        Self { is_tiered, ..self }
+    }
+
     /// Makes one call, and moves on to the next node unless `read` accepts the answer.
     async fn call<A, T>(
         &mut self,
@@ -60,7 +79,7 @@ impl PartitionCaller {
     }
 
     /// Sends a batch for one offset alone. Returns whether this or an earlier attempt stored it.
-    pub(super) async fn produce(&mut self, offset: i64, batch: Bytes) -> bool {
+    pub(crate) async fn produce(&mut self, offset: i64, batch: Bytes) -> bool {
         let batch = v1::ProduceBatch {
             topic_id: self.topic.0.to_vec().into(),
             partition: Some(self.partition),
@@ -79,7 +98,7 @@ impl PartitionCaller {
         self.call(call, stored).await.is_some()
     }
 
-    pub(super) async fn fetch(&mut self, offset: i64, max_bytes: i32) -> Option<Fetched> {
+    pub(crate) async fn fetch(&mut self, offset: i64, max_bytes: i32) -> Option<Fetched> {
         let position = v1::FetchPosition {
             topic_id: self.topic.0.to_vec().into(),
             partition: Some(self.partition),
@@ -88,15 +107,21 @@ impl PartitionCaller {
             ..v1::FetchPosition::default()
         };
         let positions = vec![position];
-        let request =
-            timed(v1::FetchRequest { positions, max_wait_ms: Some(0), ..Default::default() });
+        let is_tiered = self.is_tiered;
+        let max_wait_ms = Some(if is_tiered { COLD_WAIT_MS } else { 0 });
+        let request = timed(v1::FetchRequest { positions, max_wait_ms, ..Default::default() });
         let read = |answer: v1::FetchResponse| {
             let v1::CursorData { failure, batches, high_watermark, .. } =
                 answer.data.into_iter().next()?;
             let Some(failure) = failure else {
+                if is_tiered && batches.is_empty() && offset < high_watermark {
+                    return Some(Fetched::Loading);
+                }
                 return Some(Fetched::Batches { batches, high_watermark });
             };
-            failure.log_start_offset.filter(|start| *start > offset).map(Fetched::BelowStart)
+            let start = failure.log_start_offset.filter(|start| *start > offset);
+            let is_refused = is_tiered && failure.code() == FailureCode::OffsetOutOfRange;
+            start.map(Fetched::BelowStart).or(is_refused.then_some(Fetched::OutOfRange))
         };
         self.call(async |channel| FetchServiceClient::new(channel).fetch(request).await, read).await
     }

@@ -112,7 +112,11 @@ impl TopicClients {
         loop {
             let end = self.end_of(partition).load(Ordering::SeqCst);
             match caller.fetch(from, random.random_range(1..20_000)).await {
-                None => {}
+                None | Some(Fetched::Loading) => {}
+                Some(Fetched::OutOfRange) => {
+                    self.wrong(format!("partition {partition} calls offset {from} out of range"));
+                    return all;
+                }
                 Some(Fetched::BelowStart(start)) => {
                     (all, from, (sweep, began_ms)) = (Vec::new(), start, new_sweep());
                 }

@@ -1,8 +1,9 @@
 //! A compacted topic beside the workload's: few keys, tombstones, all codecs, and passes all the
 //! time. Starts its clients, and ends with a last read and a comparison of its replicas.
 
-mod calls;
+pub(crate) mod calls;
 mod clients;
+mod erasure;
 mod records;
 
 use std::collections::BTreeSet;
@@ -10,7 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::sleep;
@@ -48,11 +48,6 @@ pub(crate) struct CompactedTopic {
     /// Each client holds a clone while it runs.
     running: Arc<()>,
     random: SmallRng,
-}
-
-/// Returns the key whose values contain [`SECRET`].
-pub(crate) fn secret_key() -> Bytes {
-    records::key_bytes(records::SECRET_KEY)
 }
 
 pub(crate) async fn connect(mut client: WaymarkClient) -> Client {
@@ -147,9 +142,9 @@ impl CompactedTopic {
     }
 
     fn caller(&mut self, sim: &SimRun, partition: i32) -> (PartitionCaller, SmallRng) {
-        let nodes = sim.hosts.nodes().map(|node| sim.cluster.caller_at(node)).collect();
+        let caller = PartitionCaller::new(self.topic, partition, sim.node_callers());
         let random = SmallRng::seed_from_u64(self.random.random());
-        (PartitionCaller { topic: self.topic, partition, nodes }, random)
+        (caller.of_tiers(sim.cluster.bucket().is_some()), random)
     }
 
     /// Stops the clients, reads every partition, and compares the replicas. With `until_clean`, it

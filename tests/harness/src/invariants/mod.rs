@@ -31,6 +31,7 @@ mod reading;
 mod rebalances;
 mod repeated;
 mod shares;
+mod tiers;
 mod transactions;
 
 /// A guarantee to clients.
@@ -45,7 +46,7 @@ pub struct Invariant {
 }
 
 /// All guarantees that can be checked against a history.
-pub const TABLE: [Invariant; 45] = [
+pub const TABLE: [Invariant; 46] = [
     promise("G1", "an acknowledged record is readable at its offset", lost_ack::check),
     promise(
         "G1b",
@@ -226,6 +227,11 @@ pub const TABLE: [Invariant; 45] = [
         "S14",
         "a read of the catalog that asks for the newest state returns it",
         catalog::check,
+    ),
+    promise(
+        "S36b",
+        "reads and lookups by time give the same answers, in whichever tier the records lie",
+        tiers::check,
     ),
 ];
 

@@ -310,6 +310,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("drop-ignores-epoch", "G12", Profile::QueueResets, Breaks("G12b"), 1),
     mutant("new-group-inherits-row", "G12", Profile::QueueResets, Breaks("G12f"), 1),
     mutant("locks-unbounded", "G12", Profile::QueueLocks, Breaks("G12g"), 1),
+    mutant("folder-unshared", "G1", Profile::BucketClaims, Breaks("S36"), 1),
 ];
 
 /// Promises and rules that detect no bug in the table, and why. Each is tested against a
@@ -323,6 +324,7 @@ pub const NOT_SHOWN: &[(&str, &str)] = &[
         "the journal refuses an entry that does not follow its log before this check runs, as `truncation-forgotten` shows",
     ),
     ("R7", "the bounds are for the worst case, and a bug that admits more still stays within them"),
+    ("S36b", "the tests of the broker find its bugs, `seam-out-of-range` and `time-from-tail`"),
 ];
 
 const fn mutant(

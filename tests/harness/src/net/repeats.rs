@@ -16,12 +16,14 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 51] = [
+const HARMLESS: [&str; 53] = [
     "AccessService/ListUsers",
     "AccessService/ListAcls",
     "AccessService/TestAcls",
     "AccessService/ListQuotas",
     "AccessService/ListHistory",
+    "BucketService/DescribeTiers",
+    "BucketService/CheckBucket",
     "ClusterService/GetServerInfo",
     "ClusterService/GetMetadata",
     "ClusterService/FindCoordinators",
@@ -337,12 +339,13 @@ mod tests {
     }
 
     /// Calls that must not be repeated on a client's behalf, and why.
-    const NEVER: [(&str, &str); 30] = [
+    const NEVER: [(&str, &str); 31] = [
         ("AccessService/AlterAcls", "the second may undo a later change"),
         ("AccessService/DeleteUser", "the second finds no user, or another one"),
         ("AccessService/SetPassword", "the second may undo a later change"),
         ("AccessService/SetQuota", "the second may undo a later change"),
         ("BackupService/ReadShard", "it is a stream, and its client begins another"),
+        ("BucketService/ClaimBucket", "the second may undo a later claim of another cluster"),
         ("ClusterService/WatchMetadata", "it is a stream that says everything anew"),
         ("FetchService/FetchStream", "it is a stream, and its client begins another"),
         ("GroupService/DeleteGroups", "the second finds no group, or another one"),

@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
-use waymark_client::{ConfigChange, Erasure};
 use waymark_node_base::coverage_marks::STATES_OF_COMPACTION;
 
-use crate::compacted::{Clocks, CompactedTopic, SECRET, TOPIC, connect, secret_key};
+use crate::compacted::{Clocks, CompactedTopic, SECRET, TOPIC};
 use crate::fault_kinds::FaultKind;
 use crate::plan::Plan;
 use crate::scenarios::declaration::{Scenario, Steps};
@@ -64,28 +63,16 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     erase_despite_an_absent_node(sim)
 }
 
-fn erase(sim: &mut SimRun, within: Duration) -> Result<Erasure, Broken> {
-    let client = sim.cluster.new_client(sim.hosts.draw(0, u64::MAX));
-    let erasure = async move {
-        let admin = connect(client).await.admin();
-        // Its group has stopped, and would hold the tombstone for ever.
-        let release = ConfigChange::Delete("retention.hold.groups".to_owned());
-        while admin.alter_configs(TOPIC, [release.clone()], None).await.is_err() {}
-        admin.erase_key(TOPIC, secret_key(), within).await
-    };
-    sim.complete("an erasure does not end", erasure)?.map_err(|error| Broken(error.to_string()))
-}
-
 fn erase_despite_an_absent_node(sim: &mut SimRun) -> Result<(), Broken> {
     let nodes: Vec<u32> = sim.hosts.nodes().collect();
     let absent = sim.hosts.any_node();
     sim.hosts.power_loss(&[absent]);
-    let early = erase(sim, Duration::from_secs(4))?;
+    let early = CompactedTopic::erase(sim, Duration::from_secs(4))?;
     if early.is_confirmed() || sim.cluster.file_with(absent, SECRET).is_none() {
         return Err(Broken(format!("node {absent} is off, and has erased a key: {early:?}")));
     }
     sim.hosts.restart(&[absent]);
-    let erasure = erase(sim, Duration::from_secs(40))?;
+    let erasure = CompactedTopic::erase(sim, Duration::from_secs(40))?;
     if !erasure.is_confirmed() {
         return Err(Broken(format!("an erasure is not confirmed: {erasure:?}")));
     }

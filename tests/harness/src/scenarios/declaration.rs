@@ -62,6 +62,8 @@ pub(crate) enum Steps {
 pub(crate) enum Workloads {
     /// Those that its seed chooses.
     Drawn,
+    /// Those, tiered topics, and in turn a compacted topic, transactions or share groups.
+    Tiered,
     All,
 }
 

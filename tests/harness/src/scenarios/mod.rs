@@ -28,6 +28,7 @@ pub(crate) mod schemas;
 mod stale_catalog;
 mod storm;
 mod storm_workloads;
+mod tiering;
 pub(crate) mod topic_churn;
 mod transactions;
 

@@ -78,6 +78,9 @@ profiles! {
     QueueLocks = super::queues::locks::SCENARIO,
     QueueLeaders = super::queues::leaders::SCENARIO,
     QueueResets = super::queues::resets::SCENARIO,
+    BucketOutages = super::tiering::outages::SCENARIO,
+    BucketClaims = super::tiering::claims::SCENARIO,
+    BucketCompaction = super::tiering::compaction::SCENARIO,
     Revocation = super::revocation::SCENARIO,
     Grow = super::elastic::growing::SCENARIO,
     Shrink = super::elastic::shrinking::SCENARIO,
@@ -86,6 +89,7 @@ profiles! {
     Balance = super::elastic::balance::SCENARIO,
     RackLost = super::elastic::racks::RACK_LOST,
     ThirtyNodes = super::elastic::racks::THIRTY_NODES,
+    Tiering = super::tiering::STORM,
     AllWorkloads = super::storm::ALL_WORKLOADS,
     Swarm = super::storm::SWARM,
 }
@@ -140,7 +144,7 @@ or more for a response.
             None => scenario.nodes.to_string(),
         };
         let kafka_clients = match (scenario.workloads(), scenario.kafka_clients) {
-            (Some(Workloads::Drawn), _) => "none or half",
+            (Some(Workloads::Drawn | Workloads::Tiered), _) => "none or half",
             (Some(Workloads::All), _) | (None, KafkaClients::Half) => "half",
             (None, KafkaClients::None) => "none",
             (None, KafkaClients::AllPatient) => "all",

@@ -13,6 +13,7 @@ use crate::schema_users::SchemaUsers;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::swarm::FaultClass;
+use crate::tiered::TieredTopics;
 use crate::transactional::TransactionalWorkers;
 
 /// Clients that run from the beginning of a storm until it is over.
@@ -41,6 +42,7 @@ pub(super) fn begin_all(
         begin_in::<MirroredTopics>(StormShare::MIRROR, plan, sim)?,
         begin_in::<SchemaUsers>(StormShare::SCHEMAS, plan, sim)?,
         begin_in::<QueueWorkload>(StormShare::QUEUES, plan, sim)?,
+        begin_in::<TieredTopics>(StormShare::TIERING, plan, sim)?,
     ];
     Ok(workloads.into_iter().flatten().collect())
 }
@@ -60,7 +62,8 @@ impl StormWorkload for CompactedTopic {
     }
 
     fn settle(mut self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
-        Self::settle(&mut self, sim, false)
+        Self::settle(&mut self, sim, false)?;
+        if sim.cluster.bucket().is_some() { Self::erase_in_both_tiers(sim) } else { Ok(()) }
     }
 }
 
@@ -119,6 +122,20 @@ impl StormWorkload for QueueWorkload {
 
     fn after_faults(&mut self) {
         self.calm();
+    }
+
+    fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
+        Self::settle(*self, sim)
+    }
+}
+
+/// It tiers the topics that exist by then, so it begins after their workloads.
+impl StormWorkload for TieredTopics {
+    fn begin(_: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
+        let mut topics = Self::begin(sim)?;
+        topics.start_operators(sim);
+        sim.tier_other_topics()?;
+        Ok(topics)
     }
 
     fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {

@@ -24,6 +24,7 @@ use super::member::SimMember;
 use super::node_client::NodeClient;
 use super::operator::{self, Operator};
 use super::single_calls::SingleCalls;
+use super::tiers::BucketNeeds;
 use super::{
     CLIENT_PORT, CLIENTS, KAFKA_PORT, PEER_PORT, SASL_PORT, SimCluster, TOPIC, journal_rot,
     segment_rot, settings, stops,
@@ -46,7 +47,7 @@ const START_AGAIN: Duration = Duration::from_millis(500);
 impl SimCluster {
     /// Returns the counter names of this run's node and topic settings.
     pub fn drawn(&self) -> Vec<String> {
-        drawn_settings::all().map(|setting| setting.name(setting.by(self.seed))).collect()
+        drawn_settings::counted(self.seed, self.needs.bucket == Some(BucketNeeds::Drawn))
     }
 
     /// Creates a client that bootstraps from one node and stays with it until it fails.
@@ -65,6 +66,7 @@ impl SimCluster {
         let config = settings::of(&start, self.seed, self.needs);
         let dial = self.dial(&host(start.node), Purpose::Peer).with_refusals(self.refusals.clone());
         let kafka_ports = &[KAFKA_PORT, SASL_PORT][..config.all_kafka_listeners().len()];
+        let bucket = self.bucket().map(|bucket| bucket.of_node(start.node));
         // Do this before the future runs, or the node would still appear to have just stopped.
         let mut disk = machine.begin_life();
         if machine.is_spare.load(Ordering::SeqCst) {
@@ -73,6 +75,7 @@ impl SimCluster {
         Box::pin(async move {
             tokio::spawn(SimMachine::skip_when_told(machine.skip.subscribe()));
             let mut env = Env {
+                bucket,
                 compute: Compute::Inline,
                 clock: Arc::new(machine.clock.clone()),
                 random: Arc::new(Random::seeded(start.seed)),

@@ -294,6 +294,13 @@ impl SimMachine {
     /// Describes any resource that exceeds its bound.
     pub(super) fn beyond_bounds(&self) -> Option<String> {
         let waiting = self.replicas().as_ref().map(Consensus::waiting_bytes)?;
+        let cache = self.replicas().as_ref().and_then(|consensus| {
+            let store = consensus.bundles()?;
+            Some((store.cached_bytes(), store.settings().cache_bytes.0))
+        });
+        if let Some((bytes, most)) = cache.filter(|(bytes, most)| bytes > most) {
+            return Some(format!("its cache of the bucket has {bytes} bytes, and may have {most}"));
+        }
         let queues = [
             ("journal", waiting.journal, self.nodes * MOST_OF_EACH_NODE + MOST_OF_ALL_SHARDS),
             ("segments", waiting.segments, MOST_FOR_SEGMENTS),

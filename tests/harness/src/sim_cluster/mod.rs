@@ -22,6 +22,7 @@ mod settings;
 pub(crate) mod side_topics;
 pub mod single_calls;
 mod stops;
+pub(crate) mod tiers;
 pub(crate) mod topology;
 pub(crate) mod translation;
 
@@ -47,6 +48,7 @@ use crate::net::SimDial;
 use crate::net::call_faults::CallFaults;
 use crate::net::refusals::Refusals;
 use crate::node_start::host;
+use crate::sim_bucket::SimBucket;
 
 /// Where a node listens on its simulated host.
 const CLIENT_PORT: u16 = 7001;
@@ -91,6 +93,7 @@ pub struct SimCluster {
     acks: DurabilityClaims,
     kafka_clients: KafkaClients,
     catalog: Mutex<topology::NewestCatalog>,
+    bucket: Option<Arc<SimBucket>>,
 }
 
 impl SimCluster {

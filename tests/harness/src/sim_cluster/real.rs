@@ -19,6 +19,9 @@ pub(crate) struct RealClients {
 }
 
 impl RealClients {
+    /// The topic that they write and read.
+    pub(crate) const TOPIC: &str = super::TOPIC;
+
     /// Returns a client whose calls may each take `patience`, as comparing large replicas does.
     pub(crate) fn patient(&self, seed: u64, patience: Duration) -> Box<dyn LogClient> {
         Box::new(WaymarkClient::real(self.bootstrap.clone(), seed).waiting(patience))

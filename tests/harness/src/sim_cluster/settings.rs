@@ -9,6 +9,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use waymark_node_config::Config;
 
+use super::tiers::{self, BucketNeeds};
 use super::topology::{Elasticity, rack_of};
 use super::{CLIENT_PORT, KAFKA_PORT, PEER_PORT, SASL_PORT};
 use crate::drawn_settings::{Drawn, NODE, TOPIC};
@@ -37,6 +38,7 @@ pub(super) struct Needs {
     pub(super) acls: bool,
     /// The nodes are in three racks.
     pub(super) racks: bool,
+    pub(super) bucket: Option<BucketNeeds>,
     pub(super) elasticity: Elasticity,
 }
 
@@ -56,6 +58,7 @@ pub(super) fn of(start: &NodeStart, seed: u64, needs: Needs) -> Config {
         NODE.iter().map(|setting| (setting.key, setting.by(seed_of(setting.key)).to_owned()));
     let mut values: BTreeMap<&str, String> = drawn.collect();
     values.extend(within_ranges(start, seed, needs));
+    values.extend(needs.bucket.into_iter().flat_map(|bucket| tiers::settings(seed, bucket)));
     let founders = start.nodes - needs.elasticity.spares;
     let has_seeds = needs.elasticity.seeds || start.node > founders;
     values.extend(of_host(start.node));
@@ -200,6 +203,7 @@ mod tests {
                 references: seed % 3 == 1,
                 acls: seed % 5 == 0,
                 racks: seed % 2 == 0,
+                bucket: (seed % 3 == 0).then_some(BucketNeeds::Drawn),
                 elasticity: Elasticity { seeds: seed % 7 == 0, ..Elasticity::default() },
             };
             let of = |node| of(&NodeStart { node, nodes, seed: node.into() }, seed, needs);

@@ -19,6 +19,7 @@ use tokio::sync::mpsc::{Sender, channel};
 use tokio::task::spawn_local;
 use turmoil::Sim;
 
+use crate::checkers::bucket_checker::BucketChecker;
 use crate::checkers::membership_checker::MembershipChecker;
 use crate::checkers::replica_checker::{NodeViolations, ReplicaChecker};
 use crate::deterministic_libc;
@@ -81,6 +82,7 @@ pub struct SimHosts {
     without_power: BTreeMap<u32, Cause>,
     view: ReplicaChecker,
     members: MembershipChecker,
+    objects: BucketChecker,
 }
 
 impl fmt::Debug for SimHosts {
@@ -144,6 +146,7 @@ impl SimHosts {
             broken: BTreeMap::new(),
             without_power: BTreeMap::new(),
             view: ReplicaChecker::default(),
+            objects: BucketChecker::default(),
         }
     }
 
@@ -238,12 +241,17 @@ impl SimHosts {
             }
             self.step()?;
             let it = &self.cluster;
+            let changed = it.bucket().map(|bucket| bucket.advance(self.sim.elapsed()));
             let durable = it.wrongly_held_for_durable().or_else(|| it.broken_reference());
             let bound = it.beyond_bounds();
             let snapshots = it.snapshots();
             self.view.check(&snapshots, &it.acks(), NodeViolations { durable, bound });
             if let Err(found) = self.members.check(it, &snapshots) {
                 self.view.find(found.id, found.evidence);
+            }
+            if let Err(evidence) = self.objects.check(it, &snapshots, &changed.unwrap_or_default())
+            {
+                self.view.find("S36", evidence);
             }
             if let Some(found) = self.view.found().first() {
                 return Err(Broken(found.to_string()));
@@ -278,6 +286,14 @@ impl SimHosts {
     #[must_use]
     pub fn view(&self) -> &ReplicaChecker {
         &self.view
+    }
+
+    pub(crate) fn named_objects(&self) -> &BucketChecker {
+        &self.objects
+    }
+
+    pub(crate) fn named_objects_mut(&mut self) -> &mut BucketChecker {
+        &mut self.objects
     }
 
     /// Returns the node ids.

@@ -11,11 +11,11 @@ use waymark_client::ClusterChange;
 use waymark_sim_disk::conditions::DiskCondition;
 use waymark_sim_disk::{ArmedPoint, Point};
 
-use super::FaultClass;
 use super::admin_ops::{AdminOp, AdminQueue};
 use super::disk_faults::condition;
 use super::link_faults::on_links;
 use super::overload::Flood;
+use super::{FaultClass, bucket_faults};
 use crate::group_history::GroupEvent;
 use crate::history::Event;
 use crate::links::{Cause, Wrong};
@@ -68,6 +68,8 @@ pub(super) enum ActiveFault {
     Churn(Churn),
     /// A node is drained or removed, which this change takes back.
     NodeChange(ClusterChange),
+    /// These nodes' requests to the bucket go wrong.
+    Bucket(Vec<u32>),
     /// Nothing to undo.
     Done,
 }
@@ -174,6 +176,7 @@ impl FaultState {
             FaultClass::Rot => self.rot(node, sim, random),
             FaultClass::FileDamage => self.damage_file(node, sim, random),
             FaultClass::TopicChurn => Some(ActiveFault::Churn(Churn::begin(sim, random.random()))),
+            FaultClass::Bucket => bucket_faults::strike(node, sim, random),
             // Disk and link faults were handled above.
             _ => None,
         }
@@ -222,6 +225,7 @@ impl FaultState {
             }
             ActiveFault::Churn(clients) => drop(clients),
             ActiveFault::NodeChange(undoing) => self.admin.push(AdminOp::ChangeNodes(undoing)),
+            ActiveFault::Bucket(nodes) => bucket_faults::end(&nodes, sim),
             ActiveFault::Done => {}
         }
         None

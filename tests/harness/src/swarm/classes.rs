@@ -70,6 +70,9 @@ pub enum FaultClass {
     FileDamage,
     /// Spare hosts join, and nodes are drained, removed, replaced and added again.
     NodeChanges,
+    /// The requests of one node or of all to the bucket are slow, fail, hang, or are torn or
+    /// corrupted.
+    Bucket,
 }
 
 /// A class's line in the table.
@@ -82,7 +85,7 @@ struct ClassFacts {
     lasts: RangeInclusive<u64>,
 }
 
-const TABLE: [ClassFacts; 29] = [
+const TABLE: [ClassFacts; 30] = [
     facts(FaultClass::Partition, "F1", "partition", 50..=6_000),
     facts(FaultClass::OneWay, "F2", "one-way", 50..=6_000),
     facts(FaultClass::Hold, "F3", "hold", 20..=3_000),
@@ -112,6 +115,7 @@ const TABLE: [ClassFacts; 29] = [
     facts(FaultClass::TopicChurn, "F20", "topic-churn", 500..=6_000),
     facts(FaultClass::FileDamage, "F11b", "file-damage", 1..=5_000),
     facts(FaultClass::NodeChanges, "F21", "node-changes", 300..=15_000),
+    facts(FaultClass::Bucket, "F22", "bucket", 100..=4_000),
 ];
 
 const fn facts(

@@ -18,14 +18,19 @@ const PAUSES_MS: [u64; 4] = [700, 2_000, 6_000, 15_000];
 pub(super) const ACTING: u64 = 1 << 63;
 
 /// Returns a run's fault classes with their mean intervals in milliseconds. If `only` is not empty,
-/// returns exactly those classes.
+/// returns exactly those classes. A bucket has faults in every run that has one.
 #[must_use]
-pub fn fault_schedule(seed: u64, only: &BTreeSet<FaultClass>) -> Vec<(FaultClass, u64)> {
+pub fn fault_schedule(
+    seed: u64,
+    only: &BTreeSet<FaultClass>,
+    has_bucket: bool,
+) -> Vec<(FaultClass, u64)> {
     let mut drawn = Vec::new();
     for class in FaultClass::all() {
         // Each class has its own generator, so adding one does not change the others.
         let mut random = SmallRng::seed_from_u64(seed ^ class.salt());
         let (strikes, pause) = (random.random_bool(DRAWN), random.random_range(0..PAUSES_MS.len()));
+        let strikes = if class == FaultClass::Bucket { has_bucket } else { strikes };
         if only.contains(&class) || (strikes && only.is_empty()) {
             drawn.push((class, PAUSES_MS[pause]));
         }

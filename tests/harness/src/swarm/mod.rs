@@ -3,6 +3,7 @@
 
 mod active_faults;
 mod admin_ops;
+mod bucket_faults;
 mod classes;
 mod corruption;
 mod disk_faults;

@@ -37,7 +37,7 @@ use self::shares::judge::judge_shares;
 use self::shares::operator::{ShareOperator, prepare_group};
 use self::shares::workload::{SHARE_WORKERS, consume_shares};
 use self::worker::{ClientFailed, KafkaWorker, OutgoingRecord, SharedRun};
-use self::workloads::{PARTITIONS, TOPICS, WORKLOADS, partitions};
+use self::workloads::{INPUTS, PARTITIONS, TOPICS, WORKLOADS, partitions};
 use super::cluster::ChaosCluster;
 use super::operations::insist;
 use super::runner::{PATIENCE, in_time};
@@ -132,6 +132,11 @@ impl KafkaLoad {
 
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         self.tasks.borrow_mut().push(spawn_local(task));
+    }
+
+    /// Returns the topic that every workload uses. The other one stays on the disks.
+    pub(super) fn topic_to_tier(&self) -> Option<&'static str> {
+        self.has_clients().then_some(INPUTS)
     }
 
     pub(super) fn has_clients(&self) -> bool {

@@ -69,6 +69,7 @@ pub(super) async fn inspect(caller: &mut FieldCaller, topic: &TopicRef) -> Check
     same(&own, &Some(PARTITIONS as usize), "the metadata has other partitions")?;
     let one = v1!(LeaderMove { topic: topic.clone(), partition: 1, to_node: caller.draw(1..4) });
     caller.send(&v1::TransferLeadersRequest { moves: vec![one], timeout_ms }).await?;
+    caller.send(&v1!(DescribeTiersRequest { topic: topic.clone() })).await?;
     caller.send(&v1::VerifyReplicasRequest { topics, timeout_ms }).await?;
     caller.send(&v1::VerifyStateRequest { timeout_ms }).await
 }
