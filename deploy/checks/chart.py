@@ -228,6 +228,30 @@ def check_values(helm):
     print("Helm chart: values that would not secure the cluster are refused")
 
 
+def check_bucket(helm: Helm) -> None:
+    def rendered(values: str) -> processes.Objects:
+        said = helm.does("template", "w", CHART, "--kube-version", "1.37", "--set", values)
+        return processes.by_kind_and_name(yaml.safe_load_all(said))
+
+    keys = rendered("bucket.url=s3://a/$b,bucket.region=r,bucket.secretName=keys,settings.WAYMARK_BUCKET_REGION=s")
+    pod = keys["StatefulSet", "w"]["spec"]["template"]["spec"]
+    [container] = pod["containers"]
+    variables = [entry for entry in container["env"] if "BUCKET" in entry["name"]]
+    given = sorted((entry["name"].removeprefix("WAYMARK_BUCKET_"), entry["value"]) for entry in variables)
+    assert given == [("CREDENTIALS", "environment"), ("REGION", "s"), ("URL", "s3://a/$$b")], given
+    assert container["envFrom"] == [{"secretRef": {"name": "keys"}}] and "serviceAccountName" not in pod, pod
+    created = rendered(r"serviceAccount.annotations.azure\.workload\.identity/client-id=c")
+    template = created["StatefulSet", "w"]["spec"]["template"]
+    assert created["ServiceAccount", "w"]["metadata"]["annotations"] == {"azure.workload.identity/client-id": "c"}
+    assert template["spec"]["serviceAccountName"] == "w" and template["metadata"]["labels"]["azure.workload.identity/use"] == "true"
+    existing = rendered("serviceAccount.name=own")
+    assert existing["StatefulSet", "w"]["spec"]["template"]["spec"]["serviceAccountName"] == "own"
+    assert ("ServiceAccount", "own") not in existing
+    assert rendered("bucket=null,serviceAccount=null") == rendered("nodes=3")
+    assert "secretname" in helm.refuses("template", CHART, "--kube-version", "1.37", "--set", "bucket.secretname=a")
+    print("Helm chart: the nodes get the bucket, and its keys or a service account")
+
+
 def check_seeds(helm: Helm) -> None:
     def planned(command: str, release: str, values: str) -> processes.Objects:
         said = helm.does(command, release, CHART, "--dry-run=server", "--output", "json", "--set", values)
@@ -421,6 +445,7 @@ def main():
     helm, programs, program, *running = (pathlib.Path(it).resolve() for it in sys.argv[1:])
     if isolation.PART not in os.environ:
         check_values(Helm(helm))
+        check_bucket(Helm(helm))
     isolation.run_each("the chart's upgrades", [install_and_upgrade], Helm(helm), programs, program, *(running or [program]))
 
 

@@ -122,6 +122,24 @@ groups:
           summary: "{{ $labels.instance }} cannot compact a partition"
           description: The partition grows until a pass succeeds. waymark cluster health names it, and the cause.
 
+      - alert: WaymarkBucketFails
+        expr: waymark_bucket_failing == 1 or waymark_bucket_claim_held == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the bucket"
+          description: Old segments stay on the disks, and readers of offloaded records may wait. `waymark cluster bucket` names the cause.
+
+      - alert: WaymarkUploadBacklogGrows
+        expr: min_over_time(waymark_bucket_backlog_bytes[30m]) > 1.1 * min_over_time(waymark_bucket_backlog_bytes[30m] offset 30m)
+        for: 45m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} falls behind with its uploads, by {{ $value | humanize1024 }}B"
+          description: Its disk fills meanwhile. Check the bucket with `waymark cluster bucket`, or raise bucket.upload_rate.
+
       - alert: WaymarkTransactionOpenTooLong
         expr: waymark_transaction_oldest_open_seconds > 900
         labels:

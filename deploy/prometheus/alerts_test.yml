@@ -394,3 +394,31 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkMirrorNeedsAnOperator"}', value: 2 }]
+
+  - name: the bucket fails for a moment, later for good, and then another node loses the claim
+    interval: 1m
+    input_series:
+      - { series: 'waymark_bucket_failing{instance="a"}', values: '0x4 1x3 0x4 1x40' }
+      - { series: 'waymark_bucket_claim_held{instance="a"}', values: '1x15 0x40' }
+      - { series: 'waymark_bucket_claim_held{instance="b"}', values: '1x30 0x25' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{ labels: '{alertname="WaymarkBucketFails"}', value: 1 }]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 45m
+        exp_samples: [{ labels: '{alertname="WaymarkBucketFails"}', value: 2 }]
+
+  - name: one node works off the backlog of a newly tiered topic, and another falls behind
+    interval: 1m
+    input_series:
+      - { series: 'waymark_bucket_backlog_bytes{instance="a"}', values: '0x60 20000-100x180' }
+      - { series: 'waymark_bucket_backlog_bytes{instance="b"}', values: '0x150 100+100x90' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 119m, exp_samples: [] }
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 121m, exp_samples: [] }
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 150m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4h
+        exp_samples: [{ labels: '{alertname="WaymarkUploadBacklogGrows"}', value: 1 }]

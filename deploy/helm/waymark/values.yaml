@@ -93,6 +93,24 @@ console:
 registry:
   enabled: false
 
+# Object storage for tiered topics and backups: see docs/tiering.md. A change restarts every pod.
+bucket:
+  url: ""  # such as s3://NAME/PREFIX, gs://NAME or az://CONTAINER. Empty: there is none.
+  endpoint: ""  # for a store other than the cloud's own
+  region: ""
+  # environment: the keys come from secretName. machine: from the cloud, for the pod's service account or its machine.
+  credentials: environment
+  # A Secret whose keys become variables of each node, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  # Restart the pods after it has changed.
+  secretName: ""
+
+# The nodes' service account, to which a cloud can grant the rights to the bucket.
+serviceAccount:
+  # Empty: the namespace's default account, or with annotations the release's name.
+  name: ""
+  # With annotations, such as eks.amazonaws.com/role-arn, the chart creates the account. Without, it must exist.
+  annotations: {}
+
 # Copies Kafka or another cluster into this one: see docs/move-from-kafka.md.
 mirror:
   # A Secret with mirror.toml, and with the profiles and certificates that it names. Empty: no mirror runs.

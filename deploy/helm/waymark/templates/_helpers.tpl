@@ -19,3 +19,8 @@ labelSelector:
   matchLabels:
     {{- include "waymark.labels" . | nindent 4 }}
 {{- end }}
+
+{{- /* The name of the nodes' service account, unless they have the default one. */}}
+{{- define "waymark.serviceAccount" -}}
+{{- with .Values.serviceAccount }}{{ if .name }}{{ .name }}{{ else if .annotations }}{{ $.Release.Name }}{{ end }}{{ end }}
+{{- end }}

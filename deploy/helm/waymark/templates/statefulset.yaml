@@ -28,6 +28,10 @@ spec:
     metadata:
       labels:
         {{- include "waymark.labels" . | nindent 8 }}
+        {{- if hasKey ((.Values.serviceAccount).annotations | default dict) "azure.workload.identity/client-id" }}
+        # Azure gives its token only to pods that ask for it.
+        azure.workload.identity/use: "true"
+        {{- end }}
       {{- if eq $rackSource "files" }}
       annotations:
         # A node reads its rack when it starts, so a change must restart the pods.
@@ -38,6 +42,9 @@ spec:
       terminationGracePeriodSeconds: 180
       enableServiceLinks: false
       automountServiceAccountToken: false
+      {{- with include "waymark.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -125,10 +132,24 @@ spec:
               value: {{ include "waymark.text" $value | replace "$" "$$" | quote }}
             {{- end }}
             {{- end }}
+            {{- if (.Values.bucket).url }}
+            {{- range $key, $value := pick .Values.bucket "url" "endpoint" "region" "credentials" }}
+            {{- $name := printf "WAYMARK_BUCKET_%s" (upper $key) }}
+            {{- if and $value (not (hasKey ($.Values.settings | default dict) $name)) }}
+            - name: {{ $name }}
+              value: {{ $value | replace "$" "$$" | quote }}
+            {{- end }}
+            {{- end }}
+            {{- end }}
             {{- range $name, $value := .Values.settings }}
             - name: {{ $name }}
               value: {{ include "waymark.text" $value | quote }}
             {{- end }}
+          {{- with (.Values.bucket).secretName }}
+          envFrom:
+            - secretRef:
+                name: {{ quote . }}
+          {{- end }}
           ports:
             - name: client
               containerPort: 7001
