@@ -93,11 +93,15 @@ impl PartitionLog<'_> {
                 match Box::pin(self.read_bundles(offset, limit, most)).await? {
                     ColdRead::Batches(read) => return Ok(read),
                     ColdRead::Loading(download) => return Err(StoreError::Loading(download)),
-                    ColdRead::EmptyTo(next) if next > offset && next < limit => {
+                    ColdRead::EmptyTo(next) if next >= limit => {
+                        return Ok(ReadBatches { bytes: Pieces::default(), next_offset: offset });
+                    }
+                    ColdRead::EmptyTo(next) if next > offset => {
                         (offset, is_offloaded) = (next, self.is_offloaded(next));
                         continue;
                     }
-                    ColdRead::EmptyTo(next) => offset = next,
+                    // The bundle has expired meanwhile.
+                    ColdRead::EmptyTo(_) => {}
                 }
             }
             let _turn = self.core.reads.acquire().await;

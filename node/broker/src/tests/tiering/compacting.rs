@@ -4,6 +4,7 @@ use waymark_sim_disk::BucketCondition;
 
 use super::*;
 use crate::admin::{ErasureAdmin as _, KeyErasure};
+use crate::partition_log::Patience;
 
 impl Tiered {
     /// Puts each batch into a bundle of its own. No pass runs before [`Self::compact`].
@@ -90,4 +91,15 @@ async fn a_confirmed_erasure_leaves_the_value_in_no_object() {
         is_erased
     })
     .await;
+}
+
+/// Share groups and lookups by time read such ranges.
+#[tokio::test(start_paused = true)]
+async fn a_read_that_ends_in_a_gap_between_offloaded_records_is_empty() {
+    let tiered = Tiered::keyed(&["a=1", "a=2"]).await;
+    tiered.compact().await;
+    assert_eq!(tiered.offsets(0).await, range(1..2));
+    let shard = tiered.node.shard();
+    let mut log = tiered.node.broker.core.log(&shard, at(0), Patience::Long);
+    assert!(log.read(0, 1, 1).await.unwrap().bytes.is_empty());
 }
