@@ -103,3 +103,20 @@ async fn a_read_that_ends_in_a_gap_between_offloaded_records_is_empty() {
     let mut log = tiered.node.broker.core.log(&shard, at(0), Patience::Long);
     assert!(log.read(0, 1, 1).await.unwrap().bytes.is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_bundle_stops_growing_at_the_minimum_lag_so_that_a_pass_can_take_it() {
+    let configs = [
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "1"),
+        ("min.compaction.lag.ms", "5400000"),
+    ];
+    let tiered = Tiered::start(&configs).await;
+    for _ in 0..4 {
+        tiered.node.write(0, "a=1").await;
+        tiered.age().await;
+    }
+    assert_eq!(tiered.spans(), [(0, 2), (2, 4)]);
+    tiered.compact().await;
+    assert_eq!(tiered.offsets(0).await, range(1..4), "the second bundle is too young");
+}
