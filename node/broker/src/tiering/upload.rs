@@ -153,13 +153,25 @@ impl Upload<'_> {
         (!plan.due.is_empty()).then_some(plan)
     }
 
+    /// Plans the due segments that are sealed. Seals the active one if no other is left.
+    /// Otherwise that waits for the next round: under a tiny local retention one is always due, and
+    /// uploads of a few records each would follow each other without a pause.
+    async fn sealed_plan(&self) -> Option<Plan> {
+        let mut plan = self.plan().await?;
+        self.core.check_may_upload(&self.shard).ok()?;
+        let below = plan.due[0].next_offset;
+        if below > plan.sealed_end {
+            self.propose(TieringStep::SealSegment { below }).await.ok()?;
+            plan = self.plan().await?;
+        }
+        plan.due.retain(|segment| segment.next_offset <= plan.sealed_end);
+        (!plan.due.is_empty()).then_some(plan)
+    }
+
     /// Makes one upload, and notes its outcome. Returns whether another one should follow at once.
     async fn attempt(self) -> bool {
         let Some(_turn) = self.core.turn_of(self.at).await else { return false };
-        let Some(plan) = self.plan().await else { return false };
-        if self.core.check_may_upload(&self.shard).is_err() {
-            return false;
-        }
+        let Some(plan) = self.sealed_plan().await else { return false };
         let outcome = self.offload(&plan).await;
         // Retention, or the deletion of the topic, removes files under an upload.
         let has_changed = || {
@@ -194,10 +206,6 @@ impl Upload<'_> {
     /// Moves the first due segments. Returns whether others are left.
     async fn offload(&self, plan: &Plan) -> Result<bool, UploadError> {
         let first = &plan.due[0];
-        if first.next_offset > plan.sealed_end {
-            self.propose(TieringStep::SealSegment { below: first.next_offset }).await?;
-            return Ok(true);
-        }
         let (mut writer, run, date_ms) = self.begin(plan).await?;
         for segment in run {
             let (base, generation) = (segment.base_offset, segment.generation);
@@ -237,7 +245,7 @@ impl Upload<'_> {
         let new = Bundle { base_offset: first.base_offset, first_append_ms, ..Bundle::default() };
         let mut extended = plan.last.filter(|_| !mutants::planted!("bundle-never-grows"));
         let (mut count, mut bytes, mut date_ms) = (0, 0, 0);
-        for segment in plan.due.iter().take_while(|due| due.next_offset <= plan.sealed_end) {
+        for segment in &plan.due {
             let last_append_ms = self.append_time(segment.next_offset - 1).await?;
             let added = bytes + segment.bytes;
             let fits = |bundle: &Bundle| {

@@ -132,3 +132,18 @@ async fn a_cluster_without_a_bucket_refuses_a_tiered_topic() {
     assert_eq!(refusal.code, FailureCode::InvalidConfig);
     assert!(refusal.message.contains("set bucket.url"), "{refusal}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_due_active_segment_does_not_hasten_the_next_round() {
+    let tiered = Tiered::start(&[]).await;
+    tiered.fill(2).await;
+    sleep(3 * SECOND).await;
+    tiered.advance(HOUR_MS);
+    while tiered.spans().is_empty() {
+        sleep(SECOND / 10).await;
+    }
+    sleep(SECOND / 2).await;
+    assert_eq!(tiered.spans(), [(0, 5)]);
+    sleep(SECOND).await;
+    assert_eq!(tiered.spans(), [(0, 10)]);
+}
