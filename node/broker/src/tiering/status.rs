@@ -146,7 +146,9 @@ pub(super) fn publish(core: &BrokerCore, store: &BundleStore) {
         bytes => format!("{error}. {bytes} bytes wait for their upload, and stay on the disks"),
     };
     let failure = report.error.clone().map(|error| core.bucket_note(with_backlog(error)));
-    let damage = core.damaged_bundles(store).into_iter().map(|damage| Note {
+    // In a wrong or unmounted folder every object is missing, and deleting records is no cure.
+    let damaged = core.damaged_bundles(store).into_iter().filter(|_| report.has_claim);
+    let damage = damaged.map(|damage| Note {
         subject: core.partition_text(damage.folder.at),
         message: format!(
             "offset {} cannot be read from the bucket: {}. Put a copy of the object back, or delete \

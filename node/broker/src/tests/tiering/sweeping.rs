@@ -119,3 +119,16 @@ async fn a_store_that_ignores_conditions_is_named() {
     sleep(5 * SECOND).await;
     assert!(tiered.problems().await.contains("ignores conditional puts"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_sees_an_empty_folder_does_not_advise_deleting_records() {
+    let tiered = Tiered::start(&[]).await;
+    tiered.fill(2).await;
+    tiered.age().await;
+    tiered.bucket.objects().keys().for_each(|name| tiered.bucket.set(name, None));
+    assert_eq!(tiered.offsets(0).await, Err(FailureCode::RangeDamaged));
+    sleep(3 * SECOND).await;
+    let problems = tiered.problems().await;
+    assert!(problems.contains("claim is not in the bucket"), "{problems}");
+    assert!(!problems.contains("delete the records"), "{problems}");
+}
