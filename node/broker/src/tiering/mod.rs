@@ -40,6 +40,7 @@ pub(super) async fn run(core: &BrokerCore) {
         status::recheck_damage(core, store),
         upload::run(core, store).boxed(),
         sweep::run(core, store, cluster).boxed(),
+        sweep::repeat_after_erasures(core, store, cluster).boxed(),
         neighbours::run(core, store, cluster),
     );
 }

@@ -1,7 +1,7 @@
 //! Keeps what this node knows of its bucket, and reports it to its peers and to operators. Decides
 //! whether a leader may upload.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -32,6 +32,8 @@ pub(crate) struct BucketStatus {
     pub(super) backlog_bytes: u64,
     pub(super) sweep_failure: Option<String>,
     pub(super) last_sweep_ms: Option<i64>,
+    /// The partitions that get a second sweep after an erasure.
+    pub(super) erased: BTreeSet<TopicPartition>,
     is_disk_filling: bool,
 }
 

@@ -102,7 +102,33 @@ pub(crate) async fn sweep_after_erasure(
     join_all(waits).await.into_iter().try_for_each(|ended| ended)?;
     let sweep = Sweep { core, store, cluster };
     let garbage = sweep.garbage_of(shard, at, turn).await?;
+    core.bucket_status.lock().erased.insert(at);
     sweep.delete([(at, garbage)].into()).await
+}
+
+/// Sweeps the partitions of erasures once more, because a put that its node has given up may land
+/// later. What this misses waits for the next regular sweep. Never returns.
+pub(super) async fn repeat_after_erasures(
+    core: &BrokerCore,
+    store: &BundleStore,
+    cluster: ClusterId,
+) {
+    let sweep = Sweep { core, store, cluster };
+    loop {
+        let erased = std::mem::take(&mut core.bucket_status.lock().erased);
+        sleep(2 * store.settings().request_timeout).await;
+        let mut garbage = Garbage::new();
+        for at in erased {
+            let Ok(shard) = core.serving_partition(at) else { continue };
+            let Some(turn) = core.turn_of(at).await else { continue };
+            if let Ok(uploads) = sweep.garbage_of(&shard, at, &turn).await {
+                garbage.insert(at, uploads);
+            }
+        }
+        if let Err(error) = sweep.delete(garbage).await {
+            tracing::debug!(%error, "cannot repeat the sweep of an erasure");
+        }
+    }
 }
 
 impl Sweep<'_> {

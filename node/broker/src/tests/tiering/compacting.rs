@@ -120,3 +120,16 @@ async fn a_bundle_stops_growing_at_the_minimum_lag_so_that_a_pass_can_take_it() 
     tiered.compact().await;
     assert_eq!(tiered.offsets(0).await, range(1..4), "the second bundle is too young");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_put_that_lands_after_an_erasure_does_not_wait_for_a_regular_sweep() {
+    let settings = BucketSection { sweep_interval: 3600 * SECOND, ..bucket_settings() };
+    let tiered = Tiered::with(settings, &[("cleanup.policy", "compact")]).await;
+    tiered.node.write(0, "a=secret b=1").await;
+    tiered.age().await;
+    let part = tiered.objects("/part-0").remove(0);
+    assert_eq!(tiered.erase("a").await, None);
+    tiered.bucket.set(&part, Some("secret".into()));
+    sleep(25 * SECOND).await;
+    assert!(!tiered.holds("secret"));
+}
