@@ -6,6 +6,7 @@ use waymark_proto::mirror::{COPIED_KEYS, READ_ONLY_KEY};
 
 use super::topics::{TopicSpec, check_partitions, reply};
 use super::{Catalog, TopicEntry};
+use crate::feature::Feature;
 use crate::mirror::{MirrorChange, MirrorRefusal, MirrorSource, TopicMirror};
 use crate::reply::{Refusal, Reply};
 use crate::topic_config::KeySet;
@@ -24,8 +25,10 @@ impl Catalog {
     ) -> Result<Reply, Refusal> {
         match change {
             MirrorChange::Create { name, partitions, replication, configs, time_ms, source } => {
-                let spec =
-                    TopicSpec { name, partitions, replication, configs, keys: KEYS, time_ms };
+                // Older programs refuse later keys in this entry, and none runs with this feature.
+                let may_tier = self.features.contains(Feature::TieredStorage);
+                let keys = if may_tier { KeySet::Tiering } else { KEYS };
+                let spec = TopicSpec { name, partitions, replication, configs, keys, time_ms };
                 let mirror = TopicMirror { source, link: FIRST_LINK, is_promoted: false };
                 self.create_topic(id, spec, Some(mirror))
             }

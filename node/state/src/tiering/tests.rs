@@ -5,8 +5,11 @@ use waymark_proto::ids::{ReplicaId, ShardId, TopicPartition};
 
 use super::*;
 use crate::batch::tests::batch;
-use crate::command::{Command, LogStartRise, Produce, ProduceItem};
+use crate::command::{CatalogCommand, Command, LogStartRise, Produce, ProduceItem};
 use crate::compaction::{CompactionEntry, CompactionStep, RewrittenBatch};
+use crate::feature::Features;
+use crate::mirror::{MirrorChange, MirrorSource};
+use crate::tests::arbitrary::{bootstrap, pool, topic};
 use crate::topic_config::TopicConfig;
 use crate::{Effect, EntryAt, Reply, SequenceRule, ShardState};
 
@@ -268,4 +271,25 @@ fn local_limits_must_fit_into_the_whole_and_only_a_deleting_topic_can_end_tierin
         TopicConfig::parse(off).unwrap().check_change_from(&parse(&[]).unwrap()).is_ok()
     };
     assert_eq!(["delete", "compact,delete", "compact"].map(may_end), [true, true, false]);
+}
+
+#[test]
+fn a_mirror_can_create_a_tiered_topic_once_the_feature_is_active() {
+    let (state, at) = (ShardState::new(ShardId::CATALOG), TopicPartition::default());
+    let mut log = Log { state, index: 0, at };
+    let mut is_accepted =
+        |command| !matches!(log.apply(Command::Catalog(command)).reply, Reply::Refused(_));
+    assert!(is_accepted(bootstrap(3)) && is_accepted(pool(3, 1)));
+    let change = MirrorChange::Create {
+        name: "archive".to_owned(),
+        partitions: 1,
+        replication: 3,
+        configs: vec![("remote.storage.enable".to_owned(), "true".to_owned())],
+        time_ms: 0,
+        source: MirrorSource { mirror_name: "old".into(), cluster_id: "c".into(), topic_id: None },
+    };
+    let create = CatalogCommand::Mirror { topic: topic(1), change };
+    assert!(!is_accepted(create.clone()));
+    assert!(is_accepted(CatalogCommand::ActivateFeatures { features: Features::all() }));
+    assert!(is_accepted(create));
 }
