@@ -4,6 +4,7 @@
 use kafka_protocol::error::ResponseError;
 use waymark_client::TopicPartition;
 use waymark_node_base::mutants;
+use waymark_proto::batch::PlainRecord;
 use waymark_proto::ids::TopicId;
 use waymark_proto::mirror::MirrorProblemKind as Kind;
 use waymark_proto::v1::{MirrorPartition, MirrorProblem};
@@ -96,14 +97,24 @@ impl Mirror {
         let Some(ours) = ours.into_iter().find(|record| record.offset == offset) else {
             return Ok(false);
         };
-        let theirs = match read_source(self, topic, at, offset, 1).await {
-            Ok((theirs, _)) => theirs,
+        match read_source(self, topic, at, offset, 1).await {
+            Ok((theirs, next)) => contradicts(&ours, &theirs, next).ok_or_else(|| {
+                MirrorError::NotYet(format!(
+                    "the source's read of {at} at offset {offset} is empty"
+                ))
+            }),
             // The copy itself will report a batch that cannot be read, if it has to pass it.
-            Err(MirrorError::Refused(_)) => Vec::new(),
-            Err(error) => return Err(error),
-        };
-        Ok(theirs.iter().any(|record| record.offset == offset && *record != ours))
+            Err(MirrorError::Refused(_)) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
+}
+
+/// Returns whether a read up to `next` has another record at the offset of ours. Returns `None` if
+/// it has not got that far, as while a tiered source waits for its bucket.
+fn contradicts(ours: &PlainRecord, theirs: &[PlainRecord], next: i64) -> Option<bool> {
+    let is_other = |record: &PlainRecord| record.offset == ours.offset && record != ours;
+    (next > ours.offset).then(|| theirs.iter().any(is_other))
 }
 
 /// Compares the end of a copy with the end that its last epoch has in the source's log (KIP-320).
@@ -125,6 +136,15 @@ fn divergence(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_empty_read_of_the_source_confirms_nothing() {
+        let record = |timestamp_ms| PlainRecord { offset: 7, timestamp_ms, ..Default::default() };
+        assert_eq!(contradicts(&record(1), &[], 7), None);
+        assert_eq!(contradicts(&record(1), &[], 9), Some(false), "compaction has removed it");
+        assert_eq!(contradicts(&record(1), &[record(1)], 8), Some(false));
+        assert_eq!(contradicts(&record(1), &[record(2)], 8), Some(true));
+    }
 
     #[test]
     fn a_copy_has_diverged_unless_its_last_epoch_reaches_its_end_at_the_source() {
