@@ -118,6 +118,11 @@ fn bad_restores_are_refused(machines: &Machines, cluster: &str) {
     let part = machines.run(&format!("ls ./bucket/{cluster}/topics/*.1/*/part-0 | sed -n 1p"));
     let (part, restore) = (part.trim(), format!("{restore} {cluster}/nightly"));
     machines.expect(&format!("mv {part} part; {restore}"), 2, "part-0 is missing");
+    machines.expect(&restore, 2, "partition 1 of topic orders, offsets");
+    machines.expect(&format!("{restore} --accept-loss"), 0, "lacks offloaded records");
+    machines.run(&format!(
+        "rm -r data-1; find bucket -mindepth 1 -maxdepth 1 ! -name {cluster} -exec rm -r {{}} +"
+    ));
     machines.run(&format!("cp part {part}; echo x | dd of={part} bs=1 seek=500 conv=notrunc"));
     machines.expect(&format!("{restore} --dry-run"), 2, "part-0 is damaged");
     machines.run(&format!("mv part {part}; [ ! -e data-1 ]; [ $(ls bucket | wc -l) = 1 ]"));

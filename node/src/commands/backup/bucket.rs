@@ -3,16 +3,17 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
+use serde_json::{Value, json};
 use waymark_client::cli::{Failure, HostCommand};
 use waymark_node::config::Config;
 use waymark_node::env::Compute;
 use waymark_node::node::open_bucket;
-use waymark_node::storage::backup::{BackupError, BucketBackup, list_in_bucket};
+use waymark_node::storage::backup::{BackupError, BucketBackup, BundleDefect, list_in_bucket};
 use waymark_node::storage::bundles::BundleStore;
 use waymark_proto::ids::ClusterId;
 use waymark_proto::printable::printable;
 
-/// The most backups that an error lists.
+/// The most backups or bundles that a text lists.
 const MOST_LISTED: usize = 40;
 
 /// The value of `--bucket`: `NAME` or `CLUSTER_ID/NAME`.
@@ -41,6 +42,25 @@ impl FromStr for BackupAddress {
 
 pub(super) fn refused(why: impl Display) -> Failure {
     HostCommand::unusable(why.to_string())
+}
+
+/// Returns the JSON and the lines of text for bundles whose loss was accepted.
+pub(super) fn defects_output(defects: &[BundleDefect]) -> (Value, Vec<String>) {
+    let entry = |defect: &BundleDefect| {
+        json!({
+            "topic": defect.topic,
+            "partition": defect.at.partition.0,
+            "first_offset": defect.offsets.start,
+            "last_offset": defect.offsets.end - 1,
+            "cause": defect.what,
+        })
+    };
+    let line = |defect: &BundleDefect| format!("  damaged: {}", printable(defect));
+    let mut lines: Vec<String> = defects.iter().take(MOST_LISTED).map(line).collect();
+    if defects.len() > MOST_LISTED {
+        lines.push(format!("  and {} more, which JSON lists", defects.len() - MOST_LISTED));
+    }
+    (defects.iter().map(entry).collect(), lines)
 }
 
 /// Opens the configured bucket. Makes no request.

@@ -22,7 +22,7 @@ use waymark_node::storage::disk::Disk;
 use waymark_node::storage::tables::MemoryTables;
 use waymark_proto::printable::printable;
 
-use super::bucket::{BackupAddress, not_found, open_store, refused};
+use super::bucket::{BackupAddress, defects_output, not_found, open_store, refused};
 use super::{open_to_read, progress_bar, time_text, unusable};
 use crate::commands::recover::give_back;
 use crate::commands::{CommandFailure, node};
@@ -53,6 +53,9 @@ pub(super) struct RestoreArguments {
     /// Set retention.ms=-1 on every topic, so that records which have expired since the backup stay
     #[arg(long)]
     keep_expired: bool,
+    /// Restore although objects of offloaded records are missing or damaged, and name them
+    #[arg(long, conflicts_with = "directory")]
+    accept_loss: bool,
     /// Only read all of the backup and show what a restore would change; ignores the data directory
     #[arg(long)]
     dry_run: bool,
@@ -123,7 +126,8 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
     let SavedBackup { label, backup, disk, .. } = &saved;
     let name = arguments.name.clone().unwrap_or_default();
     let options = RestoreOptions { name, keeps_expired: arguments.keep_expired };
-    let plan = plan_restore(&config, backup, &options).map_err(|error| unusable(label, error))?;
+    let mut plan =
+        plan_restore(&config, backup, &options).map_err(|error| unusable(label, error))?;
     // The check of a large backup takes hours, so these mistakes are reported before it.
     if !arguments.dry_run {
         check_settings(&config, &plan).map_err(HostCommand::unusable)?;
@@ -134,7 +138,12 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
         let reserve = config.store.min_free_bytes.0;
         plan.check_disk(&target, reserve).await.map_err(|error| unusable(data, error))?;
     }
-    Box::pin(saved.check(arguments.dry_run)).await.map_err(|error| unusable(label, error))?;
+    match Box::pin(saved.check(arguments.dry_run)).await {
+        Err(BackupError::DamagedBundles(found)) if arguments.accept_loss => {
+            plan.accepted_defects = found;
+        }
+        checked => checked.map_err(|error| unusable(label, error))?,
+    }
     let report = report(backup, &plan, config.node.id, arguments.dry_run);
     if !arguments.dry_run {
         let env = node::environment(&config).map_err(|failure| of_node(failure.into()))?;
@@ -193,8 +202,9 @@ fn access_lines(users: &[&String], acls: &[String]) -> Vec<String> {
 
 fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Value, String) {
     let (time, bytes) = (time_text(backup.time_ms), HumanBytes(plan.bytes()));
-    let mut lines =
-        vec![format!("The backup of cluster {} as of {time} is whole.", backup.cluster)];
+    let (damaged, mut lines) = defects_output(&plan.accepted_defects);
+    let verdict = if lines.is_empty() { "is whole." } else { "lacks offloaded records:" };
+    lines.insert(0, format!("The backup of cluster {} as of {time} {verdict}", backup.cluster));
     lines.extend(plan.changes.topics.iter().map(|change| format!("  {change}")));
     let mut lowered = Vec::new();
     for LoweredOffset { group, topic, partition, from, to } in &plan.changes.offsets {
@@ -237,6 +247,7 @@ fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Val
         "nodes": nodes,
         "bytes": plan.bytes(),
         "offloaded_bytes": offloaded,
+        "damaged_bundles": damaged,
         "topic_changes": plan.changes.topics,
         "lowered_offsets": lowered,
         "expired_topics": expired,

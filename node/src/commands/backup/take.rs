@@ -38,6 +38,9 @@ pub(super) struct BackupArguments {
     /// Replace the lock that a killed command has left in the bucket
     #[arg(long, conflicts_with = "directory")]
     pub(super) take_over: bool,
+    /// Finish although objects of offloaded records are missing, and name them
+    #[arg(long, conflicts_with_all = ["directory", "delete"])]
+    pub(super) accept_loss: bool,
     /// Remove the backup from the bucket; if --bucket has the cluster's id, no node needs to run
     #[arg(long, conflicts_with_all = ["directory", "rate"])]
     pub(super) delete: bool,

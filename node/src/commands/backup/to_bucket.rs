@@ -14,7 +14,7 @@ use waymark_node::storage::backup::{
 use waymark_node::storage::bundles::BundleStore;
 use waymark_proto::ids::ClusterId;
 
-use super::bucket::{BackupAddress, not_found, open_store, refused};
+use super::bucket::{BackupAddress, defects_output, not_found, open_store, refused};
 use super::source::{LiveCluster, LiveShard};
 use super::take::{BackupArguments, BackupSummary, cluster_failure};
 use super::{dropped_topics, progress_bar};
@@ -96,8 +96,11 @@ async fn work(
     let (admin, cluster) = connect(host, address).await?;
     let backup = BucketBackup::new(store, cluster, &address.name).map_err(failed)?;
     let live = LiveCluster::new(admin, arguments.rate.map(|rate| rate.0));
-    let lock = (!arguments.dry_run).then(|| lock.insert(new_lock(&backup)));
-    let summary = back_up(&backup, lock, arguments.take_over, (&live, cluster)).await;
+    *lock = (!arguments.dry_run).then(|| new_lock(&backup));
+    if let Some(lock) = lock.as_mut().filter(|_| arguments.accept_loss) {
+        lock.accept_loss();
+    }
+    let summary = back_up(&backup, lock.as_mut(), arguments.take_over, (&live, cluster)).await;
     let (summary, offloaded) = summary.map_err(failed)?;
     let (mut json, mut text) = summary.output();
     let address = format!("{cluster}/{}", address.name);
@@ -107,7 +110,11 @@ async fn work(
         &format!("\nThe backup {address} also {has} {bytes} of offloaded records, without a copy.");
     json["backup"] = address.into();
     json["offloaded_bytes"] = offloaded.into();
-    Ok((json, text))
+    let (damaged, mut lines) =
+        defects_output(lock.as_ref().map(BackupLock::accepted_defects).unwrap_or_default());
+    json["damaged_bundles"] = damaged;
+    lines.insert(0, text);
+    Ok((json, lines.join("\n")))
 }
 
 /// Changes nothing without a lock. Also returns the size of the bundles.

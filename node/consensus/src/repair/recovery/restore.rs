@@ -14,7 +14,9 @@ use waymark_node_state::catalog::{RestoreChanges, RestoreTarget};
 use waymark_node_state::command::NodeEntry;
 use waymark_node_state::tiering::{Bundle, RemoteLog};
 use waymark_node_state::{Catalog, Refusal, ShardState};
-use waymark_node_storage::backup::{Backup, BackupError, OnProgress, ShardManifest, copy_bundles};
+use waymark_node_storage::backup::{
+    Backup, BackupError, BundleDefect, OnProgress, ShardManifest, copy_bundles,
+};
 use waymark_node_storage::bundles::BundleStore;
 use waymark_node_storage::digest::Digest;
 use waymark_node_storage::disk::Disk;
@@ -83,6 +85,8 @@ pub struct RestorePlan {
     pub changes: RestoreChanges,
     /// The bundles that the new cluster keeps, with their shards.
     pub bundles: Vec<(ShardId, TopicPartition, Bundle)>,
+    /// The bundles whose loss the operator has accepted. The new cluster gets what is left of them.
+    pub accepted_defects: Vec<BundleDefect>,
     /// The backup's cluster.
     original: ClusterId,
     node: NodeId,
@@ -134,6 +138,7 @@ impl RestorePlan {
             catalog,
             changes,
             bundles,
+            accepted_defects: Vec::new(),
             original: backup.cluster,
             node,
             nodes,
@@ -170,7 +175,7 @@ impl RestorePlan {
     /// even if some nodes start early or are never restored.
     ///
     /// # Errors
-    /// If the bucket fails, or lacks an object.
+    /// If the bucket fails, or lacks an object whose loss was not accepted.
     pub async fn copy_bundles(
         &self,
         store: Option<&BundleStore>,
@@ -181,7 +186,18 @@ impl RestorePlan {
             return Ok(());
         }
         let store = store.ok_or(RestoreError::NoBucket)?;
-        Ok(Box::pin(copy_bundles(store, (self.original, self.cluster), &bundles, progress)).await?)
+        let ids = (self.original, self.cluster);
+        match Box::pin(copy_bundles(store, ids, &bundles, progress)).await {
+            Err(BackupError::DamagedBundles(mut found)) => {
+                found.retain(|new| !self.accepted_defects.iter().any(|old| old.has_bundle_of(new)));
+                if found.is_empty() {
+                    Ok(())
+                } else {
+                    Err(BackupError::DamagedBundles(found).into())
+                }
+            }
+            copied => Ok(copied?),
+        }
     }
 
     /// Checks that a disk is empty, and keeps `reserve` bytes free after the restore.

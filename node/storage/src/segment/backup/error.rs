@@ -5,6 +5,7 @@ use std::io;
 use waymark_proto::ids::{ClusterId, ShardId};
 use waymark_proto::suggested_command::SuggestedCommand;
 
+use super::BundleDefect;
 use crate::bucket::BucketError;
 use crate::shard_store::StoreError;
 
@@ -19,6 +20,10 @@ fn backup_command(name: &str) -> SuggestedCommand {
 fn lock_cure(name: &str) -> String {
     let command = backup_command(name).flag("take-over");
     format!("run `{command}`, which finishes the backup, or add --delete to remove it")
+}
+
+fn first_defects(defects: &[BundleDefect]) -> String {
+    defects.iter().take(NAMED).map(ToString::to_string).collect::<Vec<_>>().join("\n  ")
 }
 
 /// An error of a backup in a directory or in the bucket.
@@ -139,12 +144,13 @@ pub enum BackupError {
         /// The cause, and a cure that keeps the backup.
         why: String,
     },
-    /// Objects of bundles are damaged or missing; a sentence for each bundle.
+    /// Objects of bundles are damaged or missing.
     #[error(
         "{} bundles of offloaded records cannot be read. Check that bucket.url is that of the cluster's nodes, and \
-         otherwise bring the objects back from the store's older versions or from a copy:\n  {}",
+         otherwise bring the objects back from the store's older versions or from a copy. An earlier backup may \
+         still have the records, so replace none. To go on with everything else, add --accept-loss:\n  {}",
         .0.len(),
-        .0[..NAMED.min(.0.len())].join("\n  ")
+        first_defects(.0)
     )]
-    DamagedBundles(Vec<String>),
+    DamagedBundles(Vec<BundleDefect>),
 }

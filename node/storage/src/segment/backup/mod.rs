@@ -20,8 +20,8 @@ mod verified;
 
 pub use error::BackupError;
 pub use in_bucket::{
-    BackupListing, BackupLock, BucketBackup, BucketDisk, BundleCheck, HeldBundles, OpenBackup,
-    copy_bundles, held_bundles, list_in_bucket,
+    BackupListing, BackupLock, BucketBackup, BucketDisk, BundleCheck, BundleDefect, HeldBundles,
+    OpenBackup, copy_bundles, held_bundles, list_in_bucket,
 };
 pub use index::Backup;
 pub use shard::ShardManifest;

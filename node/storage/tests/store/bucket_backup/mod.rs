@@ -238,6 +238,32 @@ fn a_check_names_any_damaged_object_and_an_unusable_index_stops_sweeps() {
 }
 
 #[test]
+fn a_lost_object_stops_no_backup_that_accepts_it_and_no_copy_of_the_others() {
+    simulated(async {
+        let (moments, bucket) = history().await;
+        for part in objects(&bucket, "/part-0").keys() {
+            bucket.set(part, None);
+        }
+        let refusal = back_up(&moments[1], bucket.clone(), false).await.unwrap_err().to_string();
+        assert!(refusal.contains("--accept-loss") && refusal.contains("offsets 0 to"), "{refusal}");
+        let mut lock = nightly(bucket.clone()).lock(0, 0);
+        lock.accept_loss();
+        let previous = lock.begin(false).await.unwrap();
+        assert_eq!(previous.backup.time_ms, TIMES[0]);
+        let sources = vec![moments[1].source(u32::MAX)];
+        let bundles = lock.update(previous, sources, 3, &drop).await.unwrap().bundles().unwrap();
+
+        let (new, store) = (ClusterId([2; 16]), store(bucket.clone(), CHUNK_BYTES));
+        let copied = copy_bundles(&store, (CLUSTER, new), &bundles, &drop).await;
+        let accepted = &lock.accepted_defects()[0];
+        assert!(
+            matches!(copied, Err(BackupError::DamagedBundles(found)) if found[0].has_bundle_of(accepted))
+        );
+        assert_eq!(objects(&bucket, &format!("{new}/")).len(), 2, "the other part, and the list");
+    });
+}
+
+#[test]
 fn a_damaged_object_of_an_interrupted_run_is_written_again() {
     simulated(async {
         let (mut original, bucket) = (Original::new(0).await, claimed_bucket());

@@ -11,7 +11,7 @@ use futures::TryStreamExt as _;
 
 use super::disk::delete_all;
 use super::folder::{BackupFolder, encode_lock};
-use super::{BucketBackup, BundleCheck, OpenBackup, with_retries};
+use super::{BucketBackup, BundleCheck, BundleDefect, OpenBackup, with_retries};
 use crate::backup::{Backup, BackupError, OnProgress, ShardSource};
 use crate::bucket::{BucketError, BucketErrorKind};
 
@@ -28,6 +28,8 @@ pub struct BackupLock {
     may_exist: bool,
     /// Whether an index may yet appear. Without the lock, a sweep could take its bundles first.
     is_index_in_doubt: bool,
+    accepts_loss: bool,
+    accepted: Vec<BundleDefect>,
 }
 
 impl BucketBackup {
@@ -35,13 +37,32 @@ impl BucketBackup {
     #[must_use]
     pub fn lock(&self, run: u64, now_ms: i64) -> BackupLock {
         let (backup, content) = (self.clone(), encode_lock(now_ms, run));
-        BackupLock { backup, content, may_exist: false, is_index_in_doubt: false }
+        BackupLock {
+            backup,
+            content,
+            may_exist: false,
+            is_index_in_doubt: false,
+            accepts_loss: false,
+            accepted: Vec::new(),
+        }
     }
 }
 
 impl BackupLock {
     fn folder(&self) -> &BackupFolder {
         &self.backup.folder
+    }
+
+    /// Lets the run finish although objects of bundles are missing. It does not by itself, because
+    /// the backup that it replaces may have the only copy of their records.
+    pub fn accept_loss(&mut self) {
+        self.accepts_loss = true;
+    }
+
+    /// Returns the bundles that the run has saved although they are not whole.
+    #[must_use]
+    pub fn accepted_defects(&self) -> &[BundleDefect] {
+        &self.accepted
     }
 
     /// Takes the lock, and returns the previous backup. Ask for checkpoints only afterwards: a
@@ -88,7 +109,11 @@ impl BackupLock {
         }
         disk.keep_only(&wanted).await?;
         let updated = previous.copy_all(&disk, sources, time_ms, progress).await?;
-        updated.check_bundles(&self.backup.store, BundleCheck::Sizes, &drop).await?;
+        let checked = updated.check_bundles(&self.backup.store, BundleCheck::Sizes, &drop).await;
+        match checked {
+            Err(BackupError::DamagedBundles(found)) if self.accepts_loss => self.accepted = found,
+            checked => checked?,
+        }
         self.check_own().await?;
         if !self.save(number + 1, &updated).await? {
             return Err(self.taken_over());

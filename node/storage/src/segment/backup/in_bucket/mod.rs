@@ -31,7 +31,7 @@ pub use self::disk::BucketDisk;
 use self::folder::BackupFolder;
 pub use self::listing::{BackupListing, HeldBundles, held_bundles, list_in_bucket};
 pub use self::lock::BackupLock;
-pub use self::offloaded::{BundleCheck, copy_bundles};
+pub use self::offloaded::{BundleCheck, BundleDefect, copy_bundles};
 use super::{Backup, BackupError};
 use crate::bucket::{BucketError, BucketErrorKind};
 use crate::bundles::BundleStore;

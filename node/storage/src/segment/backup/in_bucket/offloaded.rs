@@ -2,9 +2,12 @@
 //! restored cluster. Never changes or deletes an object of the original.
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use waymark_node_base::mutants;
+use waymark_node_state::ShardState;
 use waymark_node_state::tiering::Bundle;
 use waymark_proto::ids::{ClusterId, TopicPartition};
 
@@ -27,6 +30,36 @@ pub enum BundleCheck {
     Bytes,
 }
 
+/// A bundle with a missing or wrong object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BundleDefect {
+    /// Its partition.
+    pub at: TopicPartition,
+    /// The topic's name, if it is known.
+    pub topic: Option<String>,
+    /// Its offsets. Those in its other objects may still be readable.
+    pub offsets: Range<i64>,
+    /// The object, and what is wrong with it.
+    pub what: String,
+}
+
+impl BundleDefect {
+    /// Returns whether both are about one bundle, under whichever cluster's id.
+    #[must_use]
+    pub fn has_bundle_of(&self, other: &Self) -> bool {
+        (self.at, &self.offsets) == (other.at, &other.offsets)
+    }
+}
+
+impl fmt::Display for BundleDefect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { at, topic, offsets, what } = self;
+        let topic = topic.clone().unwrap_or_else(|| at.topic.to_string());
+        let (partition, first, last) = (at.partition, offsets.start, offsets.end - 1);
+        write!(f, "partition {partition} of topic {topic}, offsets {first} to {last}: {what}")
+    }
+}
+
 type ObjectSizes = BTreeMap<UploadedObject, u64>;
 
 /// A partition's folder in the bucket.
@@ -41,8 +74,13 @@ fn by_partition(bundles: &[(TopicPartition, Bundle)]) -> Vec<(TopicPartition, Ve
     runs.map(|run| (run[0].0, run.iter().map(|(_, bundle)| *bundle).collect())).collect()
 }
 
-fn verdict(mut defects: Vec<String>) -> Result<(), BackupError> {
-    defects.sort();
+/// The check after a copy reports what it has left out.
+fn unless_damaged<T: Default>(outcome: Result<T, BucketError>) -> Result<T, BucketError> {
+    outcome.or_else(|error| if error.is_damage() { Ok(T::default()) } else { Err(error) })
+}
+
+fn verdict(mut defects: Vec<BundleDefect>) -> Result<(), BackupError> {
+    defects.sort_by_key(|defect| (defect.at, defect.offsets.start));
     if defects.is_empty() { Ok(()) } else { Err(BackupError::DamagedBundles(defects)) }
 }
 
@@ -61,7 +99,19 @@ impl Backup {
             let folder = PartitionFolder { cluster: self.cluster, at };
             OffloadedPartition { store, folder }.defects(bundles, check, progress)
         });
-        verdict(checks.buffer_unordered(PARTITIONS_AT_ONCE).try_concat().await?)
+        let mut defects = checks.buffer_unordered(PARTITIONS_AT_ONCE).try_concat().await?;
+        if !defects.is_empty() {
+            self.name_topics(&mut defects);
+        }
+        verdict(defects)
+    }
+
+    fn name_topics(&self, defects: &mut [BundleDefect]) {
+        let state = self.manifests().next().and_then(|catalog| catalog.state().ok());
+        let Some(catalog) = state.as_ref().and_then(ShardState::catalog) else { return };
+        for defect in defects {
+            defect.topic = catalog.topic(defect.at.topic).map(|topic| topic.name.clone());
+        }
     }
 }
 
@@ -70,7 +120,7 @@ impl Backup {
 /// time. Reports the size of each part.
 ///
 /// # Errors
-/// If the bucket fails, or an object is missing.
+/// If the bucket fails. Missing objects are reported once all others have been copied.
 pub async fn copy_bundles(
     store: &BundleStore,
     (from, to): (ClusterId, ClusterId),
@@ -105,19 +155,19 @@ impl OffloadedPartition<'_> {
         Ok(list.chunks.iter().map(|chunk| (chunk.object(), chunk.range().end)).collect())
     }
 
-    /// Returns a sentence for each bundle that is not whole.
+    /// Returns the bundles that are not whole.
     async fn defects(
         self,
         bundles: Vec<Bundle>,
         check: BundleCheck,
         progress: OnProgress<'_>,
-    ) -> Result<Vec<String>, BucketError> {
+    ) -> Result<Vec<BundleDefect>, BucketError> {
         let listed = &with_retries(|| self.listed()).await?;
         let checks = stream::iter(bundles).map(|bundle| async move {
-            let (first, last) = (bundle.base_offset, bundle.next_offset - 1);
+            let (at, offsets) = (self.folder.at, bundle.base_offset..bundle.next_offset);
             match self.check(bundle, listed, check, progress).await {
                 Err(error) if error.is_damage() => {
-                    Ok(vec![format!("{error} (offsets {first} to {last})")])
+                    Ok(vec![BundleDefect { at, topic: None, offsets, what: error.to_string() }])
                 }
                 outcome => outcome.map(|()| Vec::new()),
             }
@@ -151,14 +201,15 @@ impl OffloadedPartition<'_> {
         target: Self,
         bundles: Vec<Bundle>,
         progress: OnProgress<'_>,
-    ) -> Result<Vec<String>, BucketError> {
+    ) -> Result<Vec<BundleDefect>, BucketError> {
         let there = &with_retries(|| target.listed()).await?;
         let copy = |object: UploadedObject| async move {
             let (from, to) = (self.folder.object(object), target.folder.object(object));
-            with_retries(|| self.store.bucket().copy(&from, &to)).await
+            unless_damaged(with_retries(|| self.store.bucket().copy(&from, &to)).await)
         };
         for bundle in bundles.clone() {
-            let copies = stream::iter(self.parts(bundle).await?).map(|(part, bytes)| async move {
+            let parts = unless_damaged(self.parts(bundle).await)?;
+            let copies = stream::iter(parts).map(|(part, bytes)| async move {
                 if there.get(&part) < Some(&bytes) {
                     copy(part).await?;
                 }
