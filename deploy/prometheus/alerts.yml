@@ -131,8 +131,20 @@ groups:
           summary: "{{ $labels.instance }} cannot use the bucket"
           description: Old segments stay on the disks, and readers of offloaded records may wait. `waymark cluster bucket` names the cause.
 
+      - alert: WaymarkOffloadedRecordsDamaged
+        expr: waymark_bucket_damaged_bundles > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has met a missing or damaged object in the bucket"
+          description: Reads of its records are refused, and no node has a copy. `waymark cluster health` names the object.
+
       - alert: WaymarkUploadBacklogGrows
-        expr: min_over_time(waymark_bucket_backlog_bytes[30m]) > 1.1 * min_over_time(waymark_bucket_backlog_bytes[30m] offset 30m)
+        # After six hours of steady growth, half an hour adds less than a tenth. So a gibibyte counts too.
+        expr: >-
+          min_over_time(waymark_bucket_backlog_bytes[30m]) > 1.1 * min_over_time(waymark_bucket_backlog_bytes[30m] offset 30m)
+          or min_over_time(waymark_bucket_backlog_bytes[30m]) > 2 ^ 30 + min_over_time(waymark_bucket_backlog_bytes[30m] offset 30m)
         for: 45m
         labels:
           severity: warning

@@ -422,3 +422,22 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 4h
         exp_samples: [{ labels: '{alertname="WaymarkUploadBacklogGrows"}', value: 1 }]
+
+  - name: a node has been falling behind with its uploads for twelve hours
+    interval: 1m
+    input_series:
+      - { series: 'waymark_bucket_backlog_bytes{instance="a"}', values: '0+100000000x720' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12h
+        exp_samples: [{ labels: '{alertname="WaymarkUploadBacklogGrows"}', value: 1 }]
+
+  - name: an object of the bucket stays missing
+    interval: 1m
+    input_series:
+      - { series: 'waymark_bucket_damaged_bundles{instance="a"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkOffloadedRecordsDamaged"}', value: 1 }]

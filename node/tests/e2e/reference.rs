@@ -16,7 +16,7 @@ use crate::metrics::get;
 
 const REWRITE: &str = "WAYMARK_REWRITE_REFERENCE";
 /// The labels of the metrics that have no series in a quiet cluster.
-const RARE_SERIES: [(&str, &str); 16] = [
+const RARE_SERIES: [(&str, &str); 17] = [
     ("waymark_tls_certificate_expiry_seconds", "certificate"),
     ("waymark_produce_failures_total", "code"),
     ("waymark_fetch_failures_total", "code"),
@@ -24,6 +24,7 @@ const RARE_SERIES: [(&str, &str); 16] = [
     ("waymark_kafka_requests_total", "call"),
     ("waymark_partition_dirty_bytes", "topic, partition"),
     ("waymark_partition_last_compaction_timestamp_seconds", "topic, partition"),
+    ("waymark_partition_tier_bytes", "topic, partition, tier"),
     ("waymark_mirror_lag_records", "topic, partition"),
     ("waymark_mirror_lag_seconds", "topic, partition"),
     ("waymark_mirror_problem", "topic, partition"),
@@ -34,6 +35,8 @@ const RARE_SERIES: [(&str, &str); 16] = [
     ("waymark_group_catching_up", "group, topic, partition"),
     ("waymark_group_until_loss_seconds", "group, topic, partition"),
 ];
+/// These have no labels, and no series without a bucket.
+const OF_THE_BUCKET: &str = "waymark_bucket_";
 const SETTING_COLUMNS: &str = "| setting | default | legal values | meaning |\n|---|---|---|---|";
 
 fn assert_current(name: &str, title: &str, text: &str) {
@@ -176,6 +179,7 @@ fn metric_rows(pages: &[String]) -> Result<String, String> {
         let rare = RARE_SERIES.iter().find(|(rare, _)| *rare == name);
         let labels =
             rare.map(|(_, labels)| (*labels).to_owned()).or_else(|| labels_of(&sample, pages));
+        let labels = labels.or_else(|| name.starts_with(OF_THE_BUCKET).then(String::new));
         let labels = labels.ok_or(format!("{name} has no series: list it in RARE_SERIES"))?;
         Ok(format!("| `{name}` | {kind} | {labels} | {} |\n", cell(help)))
     };

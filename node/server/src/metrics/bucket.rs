@@ -20,6 +20,10 @@ static FAILING: Family = gauge(
     "bucket_failing",
     "1 if something stops this node's claim, uploads, reads or sweeps. cluster bucket says what.",
 );
+static DAMAGED: Family = gauge(
+    "bucket_damaged_bundles",
+    "Bundles in which this node has met a missing or damaged object. No node can repair them.",
+);
 static BACKLOG: Family = gauge(
     "bucket_backlog",
     "Bytes that are due for the bucket and still on the disks, in partitions led here.",
@@ -64,6 +68,7 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     for (family, value) in [
         (&CLAIM, report.map(|report| report.has_claim.into())),
         (&FAILING, report.map(|report| report.error.is_some().into())),
+        (&DAMAGED, store.map(|store| store.damaged(|_| true).len() as u64)),
         (&BACKLOG, report.map(|report| report.backlog_bytes)),
         (&CACHE, store.map(|store| store.cached_bytes())),
         (&LAST_SWEEP, last_sweep_ms.map(|time_ms| whole(time_ms / 1000))),
