@@ -3,6 +3,7 @@
 
 mod contract;
 mod folder;
+mod guide;
 mod refusals;
 mod s3;
 mod s3_server;
