@@ -99,7 +99,7 @@ async fn only_a_killed_command_leaves_its_lock(machines: &Machines, cluster: &st
     machines.expect(&format!("{BACKUP} slow --delete"), 2, "there is no backup");
 }
 
-fn bad_backups_are_refused(machines: &Machines) {
+fn bad_backups_are_refused(machines: &Machines, cluster: &str) {
     machines.expect("waymark cluster backup monday", 2, "--bucket NAME --config FILE");
     machines.expect("waymark cluster backup --bucket nightly", 2, "bucket.url is not set");
     machines.expect(&format!("{BACKUP} ../up"), 2, "comes a cluster id");
@@ -108,6 +108,10 @@ fn bad_backups_are_refused(machines: &Machines) {
     let elsewhere = format!("mkdir other; WAYMARK_BUCKET_URL=file://$PWD/other {BACKUP} nightly");
     machines.expect(&elsewhere, 2, "the bucket has no claim");
     machines.run("[ ! -e monday ]; rmdir other");
+    let claimed = format!("mkdir -p other/{cluster}; echo 99999999 > other/{cluster}/claim");
+    let cloned = format!("{claimed}; WAYMARK_BUCKET_URL=file://$PWD/other {BACKUP} nightly");
+    machines.expect(&cloned, 2, "a second cluster runs on copies");
+    machines.run("[ $(find other -type f | wc -l) = 1 ]; rm -r other");
 }
 
 fn bad_restores_are_refused(machines: &Machines, cluster: &str) {
@@ -136,7 +140,7 @@ async fn a_cluster_comes_back_from_its_bucket_alone() {
     fill(&machines).await;
     let old = machines.json(&format!("{BACKUP} nightly --dry-run"))["cluster_id"].clone();
     let old = old.as_str().unwrap();
-    bad_backups_are_refused(&machines);
+    bad_backups_are_refused(&machines, old);
     only_a_killed_command_leaves_its_lock(&machines, old).await;
     let mut followed = follow_page(&machines, "backup --bucket nightly", old);
     let content = |machines: &Machines| {

@@ -124,6 +124,8 @@ async fn back_up(
     takes_over: bool,
     (live, cluster): (&LiveCluster, ClusterId),
 ) -> Result<(BackupSummary, u64), BackupError> {
+    // Read before the catalog, which counts first and writes the number then.
+    let seen = backup.check_claim().await?;
     let previous = match &mut lock {
         Some(lock) => lock.begin(takes_over).await?,
         None => preview(backup, takes_over).await?,
@@ -132,6 +134,11 @@ async fn back_up(
     let (answering, shards) = live.open_all().await?;
     if answering != cluster {
         return Err(BackupError::OtherCluster { saved: cluster, live: answering });
+    }
+    let state = shards.first().map(|catalog| catalog.manifest().state()).transpose()?;
+    let own = state.as_ref().and_then(|state| Some(state.catalog()?.bucket_claim().number));
+    if let Some(own) = own.filter(|own| *own < seen) {
+        return Err(BackupError::ForeignClaim { seen, own });
     }
     let dropped =
         shards.first().map(|catalog| dropped_topics::find(&previous.backup, catalog.manifest()));
@@ -152,7 +159,6 @@ async fn back_up(
 
 /// Refuses what a run would refuse, as far as reading shows.
 async fn preview(backup: &BucketBackup, takes_over: bool) -> Result<OpenBackup, BackupError> {
-    backup.check_claim().await?;
     match backup.describe().await?.filter(|found| found.is_locked && !takes_over) {
         Some(found) => {
             Err(BackupError::Locked { name: found.name, since_ms: found.locked_since_ms })

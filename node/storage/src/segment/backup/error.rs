@@ -105,6 +105,18 @@ pub enum BackupError {
          one of them. `waymark cluster bucket` shows their bucket, and whether they have claimed it"
     )]
     Unclaimed(ClusterId),
+    /// The cluster's folder, with its backups, belongs to another history of the cluster.
+    #[error(
+        "the bucket has claim {seen}, but this cluster has only counted to {own}: a second cluster runs on copies of \
+         these disks, or this one was rolled back, so the backups there may be of other records. See `waymark cluster \
+         bucket`"
+    )]
+    ForeignClaim {
+        /// The number in the bucket.
+        seen: u64,
+        /// The number in the cluster's catalog.
+        own: u64,
+    },
     /// The store accepts a conditional put of an object that exists.
     #[error(
         "the store ignores conditional puts, so no lock could keep two backups apart: use a store or a version that \

@@ -93,14 +93,17 @@ impl BucketBackup {
         listing::describe(&self.folder).await
     }
 
-    /// Checks that the cluster uses this bucket, so that its sweeps see the backup.
+    /// Checks that the cluster uses this bucket, so that its sweeps see the backup. Returns the
+    /// number of the claim there, or 0 if that is unreadable.
     ///
     /// # Errors
     /// If the cluster's claim is not there, or the bucket fails.
-    pub async fn check_claim(&self) -> Result<(), BackupError> {
+    pub async fn check_claim(&self) -> Result<u64, BackupError> {
         let cluster = self.folder.cluster;
         let claim = self.folder.read(&crate::bucket::names::claim(cluster)).await?;
-        claim.map(drop).ok_or(BackupError::Unclaimed(cluster))
+        let claim = claim.ok_or(BackupError::Unclaimed(cluster))?;
+        let text = String::from_utf8_lossy(&claim);
+        Ok(text.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or(0))
     }
 
     /// Reads the index, and lists the segments. Ignores the lock, which a dead cluster's last run
