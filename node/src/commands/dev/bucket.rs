@@ -18,6 +18,8 @@ const SHORT_TIMES: [(&str, &str, &str); 4] = [
     ("bucket", "claim_interval", "5 s"),
     ("bucket", "sweep_interval", "30 s"),
 ];
+/// The nodes inherit it, and it wins over their files.
+const URL_VARIABLE: &str = "WAYMARK_BUCKET_URL";
 /// What cannot stand in a URL, or in a text of TOML.
 const ENCODED: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'"').add(b'\\');
 
@@ -31,6 +33,11 @@ pub(super) fn choose(
         Some(Ok(Some(BucketLocation::Folder(folder)))) => Some(folder),
         _ => None,
     };
+    if (asked.is_some() || earlier.is_some()) && std::env::var_os(URL_VARIABLE).is_some() {
+        return Err(CommandFailure(format!(
+            "{URL_VARIABLE} is set, so the nodes would use that bucket and not the folder: unset it"
+        )));
+    }
     let Some(asked) = asked else { return Ok(earlier) };
     let refused = |why: &str| CommandFailure(format!("--bucket {}: {why}", asked.display()));
     let is_other = |folder: &&PathBuf| asked.canonicalize().ok().as_ref() != Some(*folder);

@@ -81,3 +81,14 @@ async fn the_page_of_tiering_offloads_to_the_folder_of_a_development_cluster() {
     assert_eq!(run(&again, block.lines().last().unwrap()).lines().count(), 1000);
     stop(dev).await;
 }
+
+#[tokio::test]
+async fn a_development_cluster_refuses_a_variable_that_would_replace_its_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, port) = (folder.path().display(), free_base_port());
+    let variable = format!("WAYMARK_BUCKET_URL=file://{path}");
+    let words = format!("dev --data {path}/data --base-port {port} --bucket {path}/bucket");
+    let mut dev = Running::spawn(&[&variable], "", &words);
+    dev.read_stderr_until("WAYMARK_BUCKET_URL is set").await;
+    assert!(!dev.wait().await.0.success());
+}
