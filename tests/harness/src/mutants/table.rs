@@ -310,7 +310,24 @@ pub const TABLE: &[Mutant] = &[
     mutant("drop-ignores-epoch", "G12", Profile::QueueResets, Breaks("G12b"), 1),
     mutant("new-group-inherits-row", "G12", Profile::QueueResets, Breaks("G12f"), 1),
     mutant("locks-unbounded", "G12", Profile::QueueLocks, Breaks("G12g"), 1),
+    mutant("offload-unverified", "G1", Profile::BucketOutages, Breaks("S36"), 1),
+    mutant("stale-offload", "G1", Profile::BucketOutages, Breaks("S36"), 1),
+    mutant("sweep-unfenced", "G1", Profile::BucketOutages, Breaks("S36"), 1),
+    mutant("sweep-ignores-lock", "G1", Profile::BucketClaims, Breaks("S36"), 1),
+    mutant("sweep-ignores-backups", "G1", Profile::BucketBackups, Says("backup is not whole"), 1),
     mutant("folder-unshared", "G1", Profile::BucketClaims, Breaks("S36"), 1),
+    mutant("claim-ignored", "G1", Profile::BucketClaims, Says("despite a foreign claim"), 1),
+    mutant("time-from-tail", "G2", Profile::BucketClaims, Breaks("S36b"), 1),
+    mutant("miss-holds-permit", "G7", Profile::BucketOutages, Says("delays local records"), 1),
+    mutant("orphan-stays", "G8", Profile::BucketClaims, Says("the bucket keeps orphans"), 1),
+    mutant("bundle-never-grows", "G8", Profile::BucketClaims, Says("has not grown"), 1),
+    mutant("cache-unreserved", "G8", Profile::BucketOutages, Breaks("R7"), 1),
+    mutant("pull-takes-bundles", "G8", Profile::BucketOutages, Says("the offloaded segment"), 1),
+    mutant("pass-skips-bundles", "G9", Profile::BucketCompaction, Breaks("G9b"), 1),
+    mutant("filler-ends-bundle", "G9", Profile::BucketCompaction, Breaks("G9"), 1),
+    mutant("offload-keeps-rewrite", "G9", Profile::BucketCompaction, Says("a rewrite outlives"), 1),
+    mutant("erase-skips-sweep", "G9", Profile::BucketCompaction, Says("an erased value is"), 1),
+    mutant("cold-page-skipped", "G10", Profile::Tiering, Breaks("G10"), 2),
 ];
 
 /// Promises and rules that detect no bug in the table, and why. Each is tested against a
@@ -323,8 +340,6 @@ pub const NOT_SHOWN: &[(&str, &str)] = &[
         "R3",
         "the journal refuses an entry that does not follow its log before this check runs, as `truncation-forgotten` shows",
     ),
-    ("R7", "the bounds are for the worst case, and a bug that admits more still stays within them"),
-    ("S36b", "the tests of the broker find its bugs, `seam-out-of-range` and `time-from-tail`"),
 ];
 
 const fn mutant(

@@ -81,6 +81,7 @@ profiles! {
     BucketOutages = super::tiering::outages::SCENARIO,
     BucketClaims = super::tiering::claims::SCENARIO,
     BucketCompaction = super::tiering::compaction::SCENARIO,
+    BucketBackups = super::tiering::backups::SCENARIO,
     Revocation = super::revocation::SCENARIO,
     Grow = super::elastic::growing::SCENARIO,
     Shrink = super::elastic::shrinking::SCENARIO,

@@ -1,5 +1,6 @@
 //! Scenarios of tiered storage: a storm, and the moments that chance would rarely hit.
 
+pub(super) mod backups;
 pub(super) mod claims;
 pub(super) mod compaction;
 pub(super) mod outages;

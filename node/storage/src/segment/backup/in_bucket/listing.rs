@@ -95,7 +95,7 @@ pub async fn held_bundles(
             return Err(folder.locked(&lock));
         }
         let (_, backup) = folder.load().await?;
-        if !backup.shards.is_empty() {
+        if !backup.shards.is_empty() && !mutants::planted!("sweep-ignores-backups") {
             let bundles = backup.bundles().map_err(|error| BackupError::UnusableIndex {
                 name: folder.name.clone(),
                 why: error.to_string(),
