@@ -59,6 +59,7 @@ Version: $version
 Architecture: $architecture
 Maintainer: Waymark <waymark@localhost>
 Depends: libc6 (>= $glibc)
+Recommends: ca-certificates
 Section: database
 Priority: optional
 Description: replicated log cluster

@@ -154,7 +154,7 @@ pub(super) fn publish(core: &BrokerCore, store: &BundleStore) {
         subject: core.partition_text(damage.folder.at),
         message: format!(
             "offset {} cannot be read from the bucket: {}. Put a copy of the object back, or delete \
-             the records below offset {}",
+             the records below offset {}, if the topic allows that",
             damage.offset, damage.what, damage.bundle.next_offset
         ),
     });
