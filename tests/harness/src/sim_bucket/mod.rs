@@ -34,6 +34,8 @@ pub(crate) enum BucketFault {
     Tearing,
     /// Puts store a flipped bit, and gets return one.
     Corrupting,
+    /// Puts of parts store a flipped bit. The claim stays sound, so uploads go on.
+    CorruptingUploads,
     /// Puts of parts and lists are refused.
     RefusingUploads,
     /// The answer to the last request of an upload arrives when the fault ends.

@@ -73,12 +73,16 @@ impl NodeBucket {
         } else if self.is_hit_by(BucketFault::Tearing) {
             data.slice(..self.draw(0..data.len()))
         } else if self.is_hit_by(BucketFault::Corrupting) {
-            let mut changed = data.to_vec();
-            changed[self.draw(0..data.len())] ^= 1 << self.draw(0..8);
-            changed.into()
+            self.flipped(&data)
         } else {
             data
         }
+    }
+
+    fn flipped(&self, data: &Bytes) -> Bytes {
+        let mut changed = data.to_vec();
+        changed[self.draw(0..data.len())] ^= 1 << self.draw(0..8);
+        changed.into()
     }
 
     /// Sends a request that writes or deletes the objects `changes`, and waits for its answer.
@@ -122,6 +126,9 @@ impl Bucket for NodeBucket {
         }
         if name.ends_with("/list") && self.has(BucketFault::StallingUploads) {
             self.store.state.lock().stalling.insert(name.to_owned());
+        }
+        if name.contains("/part-") && self.has(BucketFault::CorruptingUploads) {
+            return self.store_as(name.to_owned(), self.flipped(&data)).await;
         }
         let stored = self.harmed(data.clone());
         // A folder admits that a put is torn, and keeps its temporary file.

@@ -37,8 +37,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     ..Scenario::of(Steps::Fixed(run))
 };
 
-/// More than a node has permits for reads.
-const COLD_READERS: i64 = 48;
+/// More than a node has permits for reads, even without those whose chunks are cached.
+const COLD_READERS: i64 = 128;
 /// Some round trips, and far less than a cold fetch may wait.
 const LOCAL_FETCH: Duration = Duration::from_millis(100);
 /// Less than the load's partitions have by then.
@@ -47,7 +47,7 @@ const RETENTION_BYTES: u32 = 10_000;
 fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let topics = TieredTopics::begin(sim)?;
     sim.wait_for_offload(sim.first_partition(TOPIC))?;
-    sim.set_bucket_faults(Some(BucketFault::Corrupting));
+    sim.set_bucket_faults(Some(BucketFault::CorruptingUploads));
     sim.pause(1_500..2_000)?;
     sim.set_bucket_faults(None);
     answer_after_a_sweep(sim)?;
