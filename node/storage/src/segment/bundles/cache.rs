@@ -13,8 +13,8 @@ use waymark_proto::ids::TopicPartition;
 
 use super::list::{Chunk, ChunkList};
 
-/// A chunk that nobody has read may be evicted after this time: its reader has gone.
-const KEPT_UNSERVED: Duration = Duration::from_secs(5);
+/// A reader that has not come back within this time has gone, and nothing is kept for it.
+pub(super) const READER_RETURNS_WITHIN: Duration = Duration::from_secs(1);
 /// Each entry takes at least this share of the room, so that a search for the oldest stays short.
 const MOST_ENTRIES: usize = 4096;
 /// Lists have this share of the memory.
@@ -50,13 +50,19 @@ struct Slot {
     content: Cached,
     /// `None` once it is served.
     kept_until: Option<Instant>,
+    need: Need,
     last_use: u64,
 }
 
 impl Slot {
-    fn is_evictable(&self, now: Instant) -> bool {
+    fn is_kept(&self, now: Instant) -> bool {
+        self.kept_until.is_some_and(|until| now < until)
+    }
+
+    /// A chunk that was read ahead gives way to one for which a reader waits.
+    fn gives_way_to(&self, need: Need, now: Instant) -> bool {
         matches!(self.content, Cached::Frames(_))
-            && self.kept_until.is_none_or(|until| until <= now)
+            && (!self.is_kept(now) || (self.need, need) == (Need::Soon, Need::Now))
     }
 }
 
@@ -94,7 +100,7 @@ impl ChunkCache {
         let (key, slot) = self.slots.range_mut(first..=wanted).next_back()?;
         self.uses += 1;
         (wanted.offset < slot.next_offset).then(|| {
-            slot.last_use = self.uses;
+            (slot.last_use, slot.need) = (self.uses, Need::Now);
             (*key, slot.content.clone())
         })
     }
@@ -108,7 +114,7 @@ impl ChunkCache {
     pub(super) fn reserve(&mut self, key: ChunkKey, chunk: &Chunk, need: Need, id: u64) -> bool {
         let now = Instant::now();
         let room = (chunk.bytes as usize).clamp(self.capacity / MOST_ENTRIES, self.capacity);
-        let staying = self.slots.values().filter(|slot| !slot.is_evictable(now));
+        let staying = self.slots.values().filter(|slot| !slot.gives_way_to(need, now));
         let limit = if need == Need::Now { self.capacity } else { self.capacity / 2 };
         if staying.map(|slot| slot.room).sum::<usize>() + room > limit
             && !mutants::planted!("cache-unreserved")
@@ -116,20 +122,20 @@ impl ChunkCache {
             return false;
         }
         while self.used + room > self.capacity
-            && let Some(oldest) = self.oldest_evictable(now)
+            && let Some(oldest) = self.next_to_evict(need, now)
         {
             self.remove(oldest);
         }
         let (next_offset, content) = (chunk.next_offset, Cached::Reserved(id));
-        let slot = Slot { next_offset, room, content, kept_until: None, last_use: self.uses };
+        let slot = Slot { next_offset, room, content, kept_until: None, need, last_use: self.uses };
         self.slots.insert(key, slot);
         self.used += room;
         true
     }
 
-    fn oldest_evictable(&self, now: Instant) -> Option<ChunkKey> {
-        let evictable = self.slots.iter().filter(|(_, slot)| slot.is_evictable(now));
-        evictable.min_by_key(|(_, slot)| slot.last_use).map(|(key, _)| *key)
+    fn next_to_evict(&self, need: Need, now: Instant) -> Option<ChunkKey> {
+        let evictable = self.slots.iter().filter(|(_, slot)| slot.gives_way_to(need, now));
+        evictable.min_by_key(|(_, slot)| (slot.is_kept(now), slot.last_use)).map(|(key, _)| *key)
     }
 
     /// Ends the reservation of a download, with the chunk's frames if it has them.
@@ -138,7 +144,7 @@ impl ChunkCache {
         match (self.slots.get_mut(&key).filter(is_own), frames) {
             (Some(slot), Some(frames)) => {
                 slot.content = Cached::Frames(frames);
-                slot.kept_until = Some(Instant::now() + KEPT_UNSERVED);
+                slot.kept_until = Some(Instant::now() + READER_RETURNS_WITHIN);
             }
             (Some(_), None) => self.remove(key),
             (None, _) => {}
@@ -148,6 +154,18 @@ impl ChunkCache {
     pub(super) fn mark_served(&mut self, key: ChunkKey) {
         if let Some(slot) = self.slots.get_mut(&key) {
             slot.kept_until = None;
+        }
+    }
+
+    /// Stops keeping the chunks that held an offset before compaction replaced their bundles. Their
+    /// readers have moved on to the new one.
+    pub(super) fn release_replaced(&mut self, wanted: ChunkKey) {
+        let first = ChunkKey { generation: 0, offset: i64::MIN, ..wanted };
+        let older = self.slots.range_mut(first..ChunkKey { offset: i64::MIN, ..wanted });
+        for (key, slot) in older {
+            if (key.offset..slot.next_offset).contains(&wanted.offset) {
+                slot.kept_until = None;
+            }
         }
     }
 
@@ -240,10 +258,22 @@ mod tests {
             [true, false, true, false]
         );
         assert!(!load(&mut cache, 40, Need::Now));
-        tokio::time::sleep(KEPT_UNSERVED).await;
+        tokio::time::sleep(READER_RETURNS_WITHIN).await;
         assert!(load(&mut cache, 40, Need::Now));
         assert!(cache.holding(key(20)).is_none(), "it was used longest ago");
         assert_eq!(cache.used(), 3_000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiting_reader_gets_the_room_of_a_chunk_that_is_read_ahead_or_replaced() {
+        let mut cache = cache();
+        assert!(load(&mut cache, 0, Need::Soon));
+        assert_eq!([10, 20, 30].map(|at| load(&mut cache, at, Need::Now)), [true; 3]);
+        assert!(!cache.has(key(0)) && !load(&mut cache, 40, Need::Now));
+        cache.release_replaced(key(15));
+        assert!(!load(&mut cache, 40, Need::Now), "the bundle is the same");
+        cache.release_replaced(ChunkKey { generation: 1, ..key(15) });
+        assert!(load(&mut cache, 40, Need::Now) && !cache.has(key(10)));
     }
 
     #[tokio::test(start_paused = true)]

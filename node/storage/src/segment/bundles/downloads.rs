@@ -1,7 +1,8 @@
-//! Fills the cache for readers. A download runs on a task of its own, so a reader that gives up
-//! cancels nothing, and finds the chunk at its next try.
+//! Fills the cache for readers. A download runs on a task of its own, so a reader whose fetch ends
+//! finds the chunk at its next try. Only a download without room is given up with its reader.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_state::tiering::Bundle;
 
-use super::cache::{Cached, ChunkKey, Need};
+use super::cache::{Cached, ChunkKey, Need, READER_RETURNS_WITHIN};
 use super::list::Chunk;
 use super::store::{AwaitedDownload, BundleStore, CHUNKS_AHEAD, Memory};
 use crate::bucket::BucketError;
@@ -46,6 +47,15 @@ impl Memory {
     fn end(&mut self, id: u64) {
         self.running.remove(&id).inspect(|ended| ended.cancel());
     }
+
+    /// Returns whether a reader waits for a demanded download, or has just asked for it.
+    fn is_wanted(&self, key: ChunkKey) -> bool {
+        self.demands.get(&key).is_some_and(|demand| {
+            let is_awaited = |ended| Arc::strong_count(ended) > 1;
+            demand.asked_at.elapsed() < READER_RETURNS_WITHIN
+                || self.running.get(&demand.id).is_some_and(is_awaited)
+        })
+    }
 }
 
 impl BundleStore {
@@ -73,7 +83,7 @@ impl BundleStore {
     ) -> Result<Lookup, BucketError> {
         let key = ChunkKey::of(folder.at, bundle, offset);
         let memory = &mut *self.0.memory.lock();
-        let id = match (memory.chunks.holding(key), memory.demands.get(&key)) {
+        let id = match (memory.chunks.holding(key), memory.demands.get_mut(&key)) {
             (Some((own, Cached::Frames(frames))), _) => {
                 self.0.stats.cache_hits.one();
                 return Ok(Lookup::Hit(own, frames));
@@ -82,12 +92,18 @@ impl BundleStore {
             (None, Some(AwaitedDownload { damage: Some(damage), .. })) => {
                 return Err(damage.clone());
             }
-            (None, Some(demand)) => demand.id,
+            (None, Some(demand)) => {
+                demand.asked_at = Instant::now();
+                demand.id
+            }
             (None, None) => match memory.running.first_key_value() {
                 Some((oldest, _)) if memory.demands.len() >= MOST_DEMANDS => *oldest,
                 _ => {
                     let id = memory.begin();
-                    memory.demands.insert(key, AwaitedDownload { id, damage: None });
+                    memory.chunks.release_replaced(key);
+                    let demand = AwaitedDownload { id, asked_at: Instant::now(), damage: None };
+                    memory.demands.insert(key, demand);
+                    self.0.room.notify_waiters();
                     tokio::spawn(self.clone().meet_demand(folder, *bundle, key, id));
                     id
                 }
@@ -104,9 +120,8 @@ impl BundleStore {
             match &outcome {
                 Ok(()) => memory.failure = None,
                 Err(damage) if damage.is_damage() => {
-                    memory
-                        .demands
-                        .insert(key, AwaitedDownload { id, damage: Some(damage.clone()) });
+                    let damage = Some(damage.clone());
+                    memory.demands.entry(key).and_modify(|demand| demand.damage = damage);
                     memory.end(id);
                 }
                 // Readers go on waiting through an outage.
@@ -140,14 +155,20 @@ impl BundleStore {
             loop {
                 let room = pin!(self.0.room.notified());
                 {
-                    let chunks = &mut self.0.memory.lock().chunks;
-                    if chunks.has(key) {
+                    let memory = &mut *self.0.memory.lock();
+                    if memory.chunks.has(key) {
                         return Ok(());
                     }
-                    if chunks.reserve(key, &chunk, Need::Now, id) {
+                    if memory.chunks.reserve(key, &chunk, Need::Now, id) {
                         break;
                     }
+                    // Chunks for readers that have gone would hold the next ones up until those
+                    // have gone too, and so on for ever.
+                    if !memory.is_wanted(ChunkKey { offset, ..key }) {
+                        return Ok(());
+                    }
                 }
+                tracing::debug!(partition = %folder.at, offset, "a download waits for room");
                 let _ = timeout(ROOM_CHECK, room).await;
             }
         }

@@ -78,6 +78,7 @@ impl<K: Ord> Turns<K> {
 #[derive(Debug, Clone)]
 pub(super) struct AwaitedDownload {
     pub(super) id: u64,
+    pub(super) asked_at: tokio::time::Instant,
     /// Set for a while after the download has met damage.
     pub(super) damage: Option<BucketError>,
 }
@@ -88,8 +89,9 @@ pub(super) struct Memory {
     pub(super) chunks: ChunkCache,
     pub(super) lists: ListCache,
     pub(super) demands: BTreeMap<ChunkKey, AwaitedDownload>,
-    /// The running downloads by number. Each token is cancelled at its end.
-    pub(super) running: BTreeMap<u64, tokio_util::sync::CancellationToken>,
+    /// The running downloads by number. Each token is cancelled at its end, and each reader that
+    /// waits for it holds a reference.
+    pub(super) running: BTreeMap<u64, Arc<tokio_util::sync::CancellationToken>>,
     pub(super) last_id: u64,
     /// Why the last download has failed, unless one has succeeded since.
     pub(super) failure: Option<(tokio::time::Instant, BucketError)>,
