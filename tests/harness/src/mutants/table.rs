@@ -327,7 +327,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("filler-ends-bundle", "G9", Profile::BucketCompaction, Says("not become clean"), 1),
     mutant("offload-keeps-rewrite", "G9", Profile::BucketCompaction, Says("a rewrite outlives"), 1),
     mutant("erase-skips-sweep", "G9", Profile::BucketCompaction, Says("an erased value is"), 1),
-    mutant("cold-page-skipped", "G10", Profile::Tiering, Breaks("G10"), 2),
+    mutant("cold-page-skipped", "G10", Profile::Tiering, Breaks("G10"), 460_023),
 ];
 
 /// Promises and rules that detect no bug in the table, and why. Each is tested against a

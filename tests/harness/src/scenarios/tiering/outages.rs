@@ -148,6 +148,8 @@ fn fetch_locally(sim: &mut SimRun, topics: &TieredTopics) -> Result<Duration, Br
             {
             }
             *time = began.elapsed();
+            // The cold readers all time out together, and leave a gap.
+            sleep(Duration::from_millis(130)).await;
         }
         times.sort_unstable();
         times[times.len() / 2]
