@@ -315,6 +315,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("sweep-unfenced", "G1", Profile::BucketOutages, Breaks("S36"), 1),
     mutant("sweep-ignores-lock", "G1", Profile::BucketClaims, Breaks("S36"), 1),
     mutant("sweep-ignores-backups", "G1", Profile::BucketBackups, Says("backup is not whole"), 1),
+    mutant("restore-shares-objects", "G1", Profile::BucketBackups, Says("lacks its objects"), 1),
     mutant("folder-unshared", "G1", Profile::BucketClaims, Breaks("S36"), 1),
     mutant("claim-ignored", "G1", Profile::BucketClaims, Says("despite a foreign claim"), 1),
     mutant("time-from-tail", "G2", Profile::BucketClaims, Breaks("S36b"), 1),

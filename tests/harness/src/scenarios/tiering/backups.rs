@@ -12,8 +12,9 @@ use waymark_client::{Admin, ShardReader};
 use waymark_node_base::compute::Compute;
 use waymark_node_config::BucketSection;
 use waymark_node_storage::backup::{
-    BackupError, BucketBackup, BundleCheck, OpenBackup, ShardManifest, ShardSource,
+    BackupError, BucketBackup, BundleCheck, OpenBackup, ShardManifest, ShardSource, copy_bundles,
 };
+use waymark_node_storage::bucket::names::PartitionFolder;
 use waymark_node_storage::bundles::BundleStore;
 use waymark_node_storage::shard_store::SegmentKey;
 use waymark_proto::ids::{ClusterId, ShardId};
@@ -47,6 +48,7 @@ const COMMAND: u32 = 100;
 const CHECKER: u32 = 101;
 const KILLED_RUNS: u64 = 4;
 const SIDE_TOPIC: &str = "backed-up";
+const RESTORED: ClusterId = ClusterId([7; 16]);
 
 /// A shard of the running cluster.
 struct LiveShard {
@@ -168,6 +170,26 @@ impl NightlyBackup {
         }
     }
 
+    /// Copies the bundles as a restore does, checks the copies, and removes them.
+    fn restore_bundles(&self, sim: &mut SimRun) -> Result<(), Broken> {
+        let this = self.clone();
+        let copying = async move {
+            let (nightly, store) = this.seen_by(CHECKER);
+            let bundles = nightly.open().await?.backup.bundles()?;
+            copy_bundles(&store, (this.cluster, RESTORED), &bundles, &drop).await?;
+            for (at, bundle) in bundles {
+                store.verify(PartitionFolder { cluster: RESTORED, at }, &bundle, &drop).await?;
+            }
+            Ok::<(), BackupError>(())
+        };
+        let copied = sim.complete("a restore does not finish", Box::pin(copying))?;
+        let (names, folder) = (self.bucket.objects().into_keys(), RESTORED.to_string());
+        for name in names.filter(|name| name.starts_with(&folder)) {
+            self.bucket.set(&name, None);
+        }
+        copied.map_err(|error| Broken(format!("a restored cluster lacks its objects: {error}")))
+    }
+
     fn delete(&self, sim: &mut SimRun) -> Result<(), Broken> {
         let this = self.clone();
         let deletion = async move {
@@ -193,6 +215,7 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     nightly.finish(sim, 2_000)?;
     sim.pause(1_500..2_000)?;
     nightly.require_whole(sim)?;
+    nightly.restore_bundles(sim)?;
     nightly.delete(sim)?;
     topics.settle(sim)
 }
