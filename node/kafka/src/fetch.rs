@@ -22,7 +22,7 @@ use super::error_codes::{
 };
 use super::fetch_response::{FetchResponse, FetchedPartition, PartitionName};
 use super::fetch_round::Round;
-use super::fetch_session::{ConnectionSession, FetchSession, ReadPartition};
+use super::fetch_session::{Awaited, ConnectionSession, FetchSession, ReadPartition};
 use super::offsets::isolation;
 use super::response::Response;
 use super::topic_names::from_uuid;
@@ -248,16 +248,10 @@ impl KafkaService {
             }
             PartitionRead::Done(at, Ok(read)) => {
                 // Like Kafka, serve every codec: some clients read zstd in version 4.
-                let (is_at_end, records) = (read.is_at_end(), read.bytes.join_small());
-                if is_at_end {
-                    session.read_after(number, self.logs().changed(at, read.marks));
-                }
-                if !is_at_end || !records.is_empty() {
-                    session.read_next_time(number);
-                }
+                self.schedule_after(session, number, at, &read);
                 FetchedPartition {
                     aborted: read.aborted,
-                    ..FetchedPartition::at(index, read.marks, records)
+                    ..FetchedPartition::at(index, read.marks, read.bytes.join_small())
                 }
             }
             PartitionRead::Done(at, Err(failure)) => {
@@ -273,10 +267,27 @@ impl KafkaService {
                     session.read_next_time(number);
                 } else {
                     // The node is busy. Poll, because nothing signals that it has recovered.
-                    session.read_after(number, sleep(POLL_INTERVAL).boxed());
+                    session.read_after(number, Awaited::Retry, sleep(POLL_INTERVAL).boxed());
                 }
                 refused
             }
+        }
+    }
+
+    fn schedule_after(
+        &self,
+        session: &mut FetchSession,
+        number: usize,
+        at: TopicPartition,
+        read: &Batches,
+    ) {
+        if read.is_at_end() {
+            let awaited = if read.is_loading() { Awaited::Retry } else { Awaited::Append };
+            session.read_after(number, awaited, self.logs().changed(at, read.marks));
+        }
+        // After a seek, the session may still be watching another download.
+        if !read.is_at_end() || !read.bytes.is_empty() || read.is_loading() {
+            session.read_next_time(number);
         }
     }
 

@@ -97,6 +97,15 @@ impl ConnectionSession {
     }
 }
 
+/// What a partition waits for. A reader that seeks may wait for one while the other never comes.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Awaited {
+    /// New records, or another leader.
+    Append,
+    /// The end of a download or of a pause, after which the same read may succeed.
+    Retry,
+}
+
 /// A partition that a session reads.
 #[derive(Debug)]
 pub(super) struct ReadPartition {
@@ -106,8 +115,8 @@ pub(super) struct ReadPartition {
     is_read: bool,
     /// The partition is in the `due` queue.
     is_due: bool,
-    /// A future in `changes` is watching the partition.
-    is_awaited: bool,
+    /// For each [`Awaited`], whether a future in `changes` is watching the partition.
+    is_awaited: [bool; 2],
     /// The log start and high watermark last sent to the client.
     last_sent: Option<(i64, i64)>,
 }
@@ -125,7 +134,7 @@ pub(super) struct FetchSession {
     due: VecDeque<usize>,
     /// Partitions to read in the next request: the client may not have accepted their records.
     due_again: Vec<usize>,
-    changes: FuturesUnordered<BoxFuture<'static, usize>>,
+    changes: FuturesUnordered<BoxFuture<'static, (usize, Awaited)>>,
     _permit: Option<OwnedSemaphorePermit>,
     /// The memory that the partitions take, and the permits for it.
     bytes: usize,
@@ -187,7 +196,7 @@ impl FetchSession {
                 asked,
                 is_read: true,
                 is_due: false,
-                is_awaited: false,
+                is_awaited: [false; 2],
                 last_sent: None,
             }),
         }
@@ -225,13 +234,18 @@ impl FetchSession {
     }
 
     /// Schedules a partition for when `change` resolves, in this request or a later one.
-    pub(super) fn read_after(&mut self, number: usize, change: BoxFuture<'static, ()>) {
-        let partition = &mut self.partitions[number];
+    pub(super) fn read_after(
+        &mut self,
+        number: usize,
+        awaited: Awaited,
+        change: BoxFuture<'static, ()>,
+    ) {
+        let is_awaited = &mut self.partitions[number].is_awaited[awaited as usize];
         let forgets = self.epoch > FIRST_EPOCH && mutants::planted!("kafka-session-forgets");
         // An existing watcher fires just as soon, and its read finds the new data.
-        if !partition.is_awaited && !forgets {
-            partition.is_awaited = true;
-            self.changes.push(change.map(move |()| number).boxed());
+        if !*is_awaited && !forgets {
+            *is_awaited = true;
+            self.changes.push(change.map(move |()| (number, awaited)).boxed());
         }
     }
 
@@ -242,20 +256,20 @@ impl FetchSession {
 
     /// Waits until at least one partition has changed.
     pub(super) async fn changed(&mut self) {
-        if let Some(number) = self.changes.next().await {
-            self.note_change(number);
+        if let Some(change) = self.changes.next().await {
+            self.note_change(change);
             self.take_changes();
         }
     }
 
     fn take_changes(&mut self) {
-        while let Some(Some(number)) = self.changes.next().now_or_never() {
-            self.note_change(number);
+        while let Some(Some(change)) = self.changes.next().now_or_never() {
+            self.note_change(change);
         }
     }
 
-    fn note_change(&mut self, number: usize) {
-        self.partitions[number].is_awaited = false;
+    fn note_change(&mut self, (number, awaited): (usize, Awaited)) {
+        self.partitions[number].is_awaited[awaited as usize] = false;
         self.mark_due(number);
     }
 
@@ -268,124 +282,4 @@ impl FetchSession {
 }
 
 #[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-    use futures::future::{pending, ready};
-    use waymark_node_broker::logs::Watermarks;
-
-    use super::*;
-
-    fn asks(id: i32, epoch: i32, partitions: &[i32]) -> FetchRequest {
-        let partitions =
-            partitions.iter().map(|index| FetchPartition::default().with_partition(*index));
-        let topic = FetchTopic::default().with_partitions(partitions.collect());
-        let request = FetchRequest::default().with_topics(vec![topic]);
-        request.with_session_id(id).with_session_epoch(epoch)
-    }
-
-    fn begun(session: &mut FetchSession, partitions: &[i32]) -> Vec<usize> {
-        session.begin(asks(0, 0, partitions).topics, &[]);
-        std::iter::from_fn(|| session.next_due()).collect()
-    }
-
-    #[test]
-    fn a_session_goes_on_only_on_its_connection_and_in_its_order() {
-        let (sessions, connection) = (FetchSessions::default(), ConnectionSession::default());
-        let first = sessions.of(&asks(0, 0, &[0]), &connection).expect("there is room");
-        let number = first.number;
-        assert_ne!(number, NONE);
-        connection.keep(first);
-        let code = |id, epoch, connection| sessions.of(&asks(id, epoch, &[]), connection).err();
-        assert_eq!(code(number, 2, &connection), Some(INVALID_FETCH_SESSION_EPOCH));
-        assert_eq!(code(number + 1, 1, &connection), Some(FETCH_SESSION_ID_NOT_FOUND));
-        let elsewhere = ConnectionSession::default();
-        assert_eq!(code(number, 1, &elsewhere), Some(FETCH_SESSION_ID_NOT_FOUND));
-        assert_eq!(code(number, 1, &connection), None);
-    }
-
-    #[test]
-    fn a_client_that_wants_no_session_gets_none_and_one_too_many_too() {
-        let (sessions, connection) = (FetchSessions::default(), ConnectionSession::default());
-        let none = sessions.of(&asks(0, -1, &[0]), &connection).expect("always");
-        assert_eq!(none.number, NONE);
-        let all: Vec<_> =
-            (0..SESSIONS).map(|_| sessions.of(&asks(0, 0, &[]), &connection)).collect();
-        assert!(all.iter().all(|opened| opened.as_ref().is_ok_and(|new| new.number != NONE)));
-        let late = sessions.of(&asks(0, 0, &[]), &connection).expect("it can read all the same");
-        assert_eq!(late.number, NONE);
-    }
-
-    #[test]
-    fn a_session_ends_if_its_partitions_exceed_the_memory_of_all_sessions() {
-        let memory = Arc::new(Semaphore::new(4));
-        let sessions = FetchSessions { memory, ..FetchSessions::default() };
-        let open = || {
-            let opened = sessions.of(&asks(0, 0, &[]), &ConnectionSession::default());
-            let mut session = opened.expect("it can read all the same");
-            assert_eq!(begun(&mut session, &[0, 1, 2, 3, 4, 5, 6]).len(), 7);
-            session
-        };
-        let first = open();
-        assert!(first.number != NONE && open().number == NONE);
-        drop(first);
-        assert_ne!(open().number, NONE);
-    }
-
-    #[test]
-    fn a_partition_at_its_end_is_looked_at_again_once_something_happens_there() {
-        let mut session = FetchSession::default();
-        assert_eq!(begun(&mut session, &[4, 5, 6]), [0, 1, 2]);
-        session.read_next_time(0);
-        session.read_after(1, ready(()).boxed());
-        session.read_after(2, pending().boxed());
-        assert_eq!(begun(&mut session, &[]), [1, 0], "what gave records comes last");
-        assert_eq!(begun(&mut session, &[]), [0; 0]);
-        assert_eq!(begun(&mut session, &[6]), [2], "the client has moved");
-    }
-
-    #[test]
-    fn a_partition_that_is_read_no_more_is_not_looked_at() {
-        let mut session = FetchSession::default();
-        begun(&mut session, &[4, 5]);
-        session.read_next_time(0);
-        session.read_next_time(1);
-        session.begin(Vec::new(), &[ForgottenTopic::default().with_partitions(vec![4])]);
-        assert_eq!((session.next_due(), session.next_due()), (Some(1), None));
-    }
-
-    #[test]
-    fn a_partition_that_comes_back_is_told_as_a_new_one() {
-        let mut session = FetchSession { epoch: 1, ..FetchSession::default() };
-        let nothing = FetchedPartition::at(4, Watermarks::default(), Bytes::new().into());
-        begun(&mut session, &[4]);
-        assert!(session.has_changed(0, &nothing) && !session.has_changed(0, &nothing));
-        session.begin(Vec::new(), &[ForgottenTopic::default().with_partitions(vec![4])]);
-        begun(&mut session, &[4]);
-        assert!(session.has_changed(0, &nothing));
-    }
-
-    #[test]
-    fn a_client_hears_only_what_it_has_not_heard() {
-        let mut session = FetchSession::default();
-        begun(&mut session, &[4]);
-        let at = |high_watermark, records| {
-            let marks = Watermarks {
-                download: None,
-                log_start: 0,
-                high_watermark,
-                last_stable_offset: high_watermark,
-                leader_epoch: 1,
-            };
-            FetchedPartition::at(4, marks, Bytes::from_static(records).into())
-        };
-        assert!(
-            session.has_changed(0, &at(5, b"")) && session.has_changed(0, &at(5, b"")),
-            "at first"
-        );
-        session.epoch = 1;
-        assert!(!session.has_changed(0, &at(5, b"")));
-        assert!(session.has_changed(0, &at(5, b"records")));
-        assert!(session.has_changed(0, &at(6, b"")));
-        assert!(session.has_changed(0, &FetchedPartition::refused(4, 6)));
-    }
-}
+mod tests;
