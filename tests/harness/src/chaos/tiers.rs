@@ -40,7 +40,9 @@ pub(super) fn set_mounted(cluster: &ChaosCluster, is_mounted: bool) -> io::Resul
 
 pub(super) async fn enable(cluster: &ChaosCluster, topics: &[&str]) -> io::Result<()> {
     for topic in topics {
-        insist(cluster, &format!("topic alter {topic} --set remote.storage.enable=true")).await?;
+        // A segment that keeps growing is never old enough to leave.
+        let settings = "--set remote.storage.enable=true --set segment.ms=10000";
+        insist(cluster, &format!("topic alter {topic} {settings}")).await?;
     }
     Ok(())
 }
