@@ -71,6 +71,7 @@ pub(super) const OPERATION_NOT_ATTEMPTED: i16 = 55;
 pub(super) const UNSTABLE_OFFSET_COMMIT: i16 = 88;
 pub(super) const PRODUCER_FENCED: i16 = 90;
 pub(super) const TRANSACTIONAL_ID_NOT_FOUND: i16 = 105;
+pub(super) const FETCH_SESSION_TOPIC_ID_ERROR: i16 = 106;
 pub(super) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
 pub(super) const KAFKA_STORAGE_ERROR: i16 = 56;
 pub(super) const UNKNOWN_PRODUCER_ID: i16 = 59;

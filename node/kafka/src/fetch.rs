@@ -75,7 +75,7 @@ impl KafkaService {
             0.. => Err(INVALID_REQUEST),
             _ => self.sessions.of(&asked, &connection),
         };
-        let mut session = match session {
+        let mut session = match session.and_then(|session| session.check_naming(version >= BY_ID)) {
             Ok(session) => session,
             Err(error_code) => {
                 return FetchResponse { error_code, ..FetchResponse::default() }.encode(version);

@@ -16,7 +16,9 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use waymark_node_base::mutants;
 
-use super::error_codes::{FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH};
+use super::error_codes::{
+    FETCH_SESSION_ID_NOT_FOUND, FETCH_SESSION_TOPIC_ID_ERROR, INVALID_FETCH_SESSION_EPOCH,
+};
 use super::fetch_response::{FetchedPartition, PartitionName};
 
 /// Maximum sessions per node, as in Kafka. A client without one lists all partitions every time.
@@ -128,6 +130,8 @@ pub(super) struct FetchSession {
     /// The reader's rack, as the latest request names it.
     pub(super) rack: Option<Arc<str>>,
     epoch: i32,
+    /// Whether its first request has named topics by their ids.
+    is_by_id: bool,
     partitions: Vec<ReadPartition>,
     numbers: HashMap<PartitionName, usize>,
     /// Partitions to read in this request.
@@ -142,6 +146,15 @@ pub(super) struct FetchSession {
 }
 
 impl FetchSession {
+    /// Ends the session if a request names topics in another way than the first one did. Java does
+    /// that after it has bootstrapped again, and would drop the records of the older partitions.
+    pub(super) fn check_naming(self, is_by_id: bool) -> Result<Self, i16> {
+        match self.epoch > FIRST_EPOCH && self.is_by_id != is_by_id {
+            true => Err(FETCH_SESSION_TOPIC_ID_ERROR),
+            false => Ok(Self { is_by_id, ..self }),
+        }
+    }
+
     /// Applies a request's changes. Partitions that returned records last time are queued after the
     /// others, so that a busy partition starves none.
     pub(super) fn begin(&mut self, asked: Vec<FetchTopic>, forgotten: &[ForgottenTopic]) {

@@ -74,6 +74,23 @@ fn a_partition_at_its_end_is_looked_at_again_once_something_happens_there() {
 }
 
 #[test]
+fn a_session_ends_when_its_client_changes_between_names_and_ids() {
+    let (sessions, connection) = (FetchSessions::default(), ConnectionSession::default());
+    let request = |id, epoch, is_by_id| {
+        let session = sessions.of(&asks(id, epoch, &[]), &connection)?.check_naming(is_by_id)?;
+        let number = session.number;
+        connection.keep(session);
+        Ok(number)
+    };
+    for is_by_id in [false, true] {
+        let number = request(0, 0, is_by_id).unwrap();
+        assert_eq!(request(number, 1, is_by_id), Ok(number));
+        assert_eq!(request(number, 2, !is_by_id), Err(FETCH_SESSION_TOPIC_ID_ERROR));
+        assert_eq!(request(number, 2, is_by_id), Err(FETCH_SESSION_ID_NOT_FOUND));
+    }
+}
+
+#[test]
 fn a_reader_that_seeks_from_the_end_into_the_bucket_needs_no_append_to_go_on() {
     for (old, new) in [(Awaited::Append, Awaited::Retry), (Awaited::Retry, Awaited::Append)] {
         let mut session = FetchSession::default();
