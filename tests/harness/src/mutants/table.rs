@@ -36,7 +36,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("failed-sync-is-done", "G1", Profile::Chaos, Breaks("R6"), 1),
     mutant("retention-keeps-nothing", "G1", Profile::Swarm, Breaks("G2d"), 15)
         .in_storm_of(FaultClass::Retention),
-    mutant("grants-every-vote", "G1", Profile::Chaos, Breaks("R2"), 84),
+    mutant("grants-every-vote", "G1", Profile::Chaos, Breaks("R2"), 92),
     mutant("votes-for-stale-log", "G1", Profile::LeaderPartition, Breaks("R4"), 13),
     mutant("ack-counts-everyone", "G1", Profile::LeaderPartition, Breaks("R9"), 1),
     mutant(
@@ -73,7 +73,7 @@ pub const TABLE: &[Mutant] = &[
         "G8",
         Profile::KafkaClients,
         Says("do not give what they took"),
-        16,
+        19,
     ),
     mutant("kafka-unread-is-none", "G4", Profile::KafkaClients, Breaks("G4"), 9),
     mutant("kafka-group-requests-overtake", "G4", Profile::KafkaCommits, Breaks("G4f"), 1),
@@ -227,9 +227,9 @@ pub const TABLE: &[Mutant] = &[
     mutant("aborted-record-supersedes", "G10", Profile::Transactions, Breaks("G10c"), 3),
     mutant("handoff-ignores-pending", "G10", Profile::Transactions, Breaks("G10d"), 2),
     mutant("condition-ignores-pending", "G10", Profile::Transactions, Breaks("G10d"), 1),
-    mutant("fenced-learns-epoch", "G10", Profile::Transactions, Breaks("G10d"), 7),
-    mutant("write-after-marker", "G10", Profile::Transactions, Breaks("G10e"), 2),
-    mutant("forgotten-ignored", "G10", Profile::Transactions, Breaks("G10e"), 55),
+    mutant("fenced-learns-epoch", "G10", Profile::Transactions, Breaks("G10d"), 8),
+    mutant("write-after-marker", "G10", Profile::Transactions, Breaks("G10e"), 3),
+    mutant("forgotten-ignored", "G10", Profile::Transactions, Breaks("G10e"), 77),
     mutant("markers-not-resent", "G10", Profile::Transactions, Breaks("G10e"), 4),
     mutant("age-restarts", "G10", Profile::Transactions, Breaks("G10e"), 1),
     mutant(
