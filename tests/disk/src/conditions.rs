@@ -31,6 +31,11 @@ pub enum DiskCondition {
         /// Percentage of reads that fail.
         percent: u8,
     },
+    /// Each read that begins now hangs.
+    ReadsStall {
+        /// Duration of the stall, in milliseconds.
+        ms: u32,
+    },
     /// The next sync of the journal hangs.
     Stalled {
         /// Duration of the stall, in milliseconds.
@@ -49,6 +54,7 @@ impl DiskCondition {
                 | Self::Slow
                 | Self::Saturated
                 | Self::Full { .. }
+                | Self::ReadsStall { .. }
                 | Self::Stalled { .. }
         )
     }

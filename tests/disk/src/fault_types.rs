@@ -50,6 +50,8 @@ pub struct Faults {
     pub sync_latency: Range<Duration>,
     /// Latency of opening or hard-linking a file.
     pub name_latency: Duration,
+    /// Latency of reading from a file.
+    pub read_latency: Duration,
     /// Additional delay of the next journal sync.
     pub journal_stall: Duration,
     /// Restricts faults to paths with this prefix. The capacity always applies to all files.

@@ -240,6 +240,8 @@ impl DiskFile for SimFile {
     }
 
     async fn read_at(&self, offset: u64, len: usize) -> io::Result<Bytes> {
+        let usual = self.disk.lock().faults.read_latency;
+        self.disk.wait(DiskDelay { usual, stall: Duration::ZERO }).await;
         let mut state = self.disk.call()?;
         state.can_read(&self.path)?;
         let inode = state.inodes.get(&self.number);

@@ -28,6 +28,8 @@ pub(crate) struct PartitionCaller {
     pub(crate) nodes: Vec<SingleCalls>,
     /// A fetch may have to wait for the bucket.
     is_tiered: bool,
+    /// The time for one call.
+    attempt: Duration,
 }
 
 /// The answer to a fetch.
@@ -44,19 +46,23 @@ pub(crate) enum Fetched {
     Loading,
 }
 
-fn timed<M>(message: M) -> Request<M> {
-    let mut request = Request::new(message);
-    request.set_timeout(ATTEMPT);
-    request
-}
-
 impl PartitionCaller {
     pub(crate) fn new(topic: TopicId, partition: i32, nodes: Vec<SingleCalls>) -> Self {
-        Self { topic, partition, nodes, is_tiered: false }
+        Self { topic, partition, nodes, is_tiered: false, attempt: ATTEMPT }
     }
 
     pub(crate) fn of_tiers(self, is_tiered: bool) -> Self {
         Self { is_tiered, ..self }
+    }
+
+    pub(crate) fn waiting_up_to(self, attempt: Duration) -> Self {
+        Self { attempt, ..self }
+    }
+
+    fn timed<M>(&self, message: M) -> Request<M> {
+        let mut request = Request::new(message);
+        request.set_timeout(self.attempt);
+        request
     }
 
     /// Makes one call, and moves on to the next node unless `read` accepts the answer.
@@ -66,7 +72,7 @@ impl PartitionCaller {
         read: impl FnOnce(A) -> Option<T>,
     ) -> Option<T> {
         let (location, channel) = self.nodes[0].take_any();
-        let answer = timeout(ATTEMPT, call(channel.clone())).await.ok().and_then(Result::ok);
+        let answer = timeout(self.attempt, call(channel.clone())).await.ok().and_then(Result::ok);
         if answer.is_some() {
             self.nodes[0].keep(location, channel);
         }
@@ -87,7 +93,7 @@ impl PartitionCaller {
             batch,
             ..v1::ProduceBatch::default()
         };
-        let request = timed(v1::ProduceRequest { batches: vec![batch], ..Default::default() });
+        let request = self.timed(v1::ProduceRequest { batches: vec![batch], ..Default::default() });
         let stored = |answer: v1::ProduceResponse| match &answer.receipts.first()?.failure {
             None => Some(()),
             Some(failure) => (failure.code() == FailureCode::ConditionFailed
@@ -109,7 +115,7 @@ impl PartitionCaller {
         let positions = vec![position];
         let is_tiered = self.is_tiered;
         let max_wait_ms = Some(if is_tiered { COLD_WAIT_MS } else { 0 });
-        let request = timed(v1::FetchRequest { positions, max_wait_ms, ..Default::default() });
+        let request = self.timed(v1::FetchRequest { positions, max_wait_ms, ..Default::default() });
         let read = |answer: v1::FetchResponse| {
             let v1::CursorData { failure, batches, high_watermark, .. } =
                 answer.data.into_iter().next()?;

@@ -152,6 +152,9 @@ impl SimMachine {
             DiskCondition::ReadsFail { percent } => {
                 Faults { read_errors: f64::from(percent) / 100.0, ..healthy }
             }
+            DiskCondition::ReadsStall { ms } => {
+                Faults { read_latency: Duration::from_millis(ms.into()), ..healthy }
+            }
             DiskCondition::Stalled { ms } => {
                 Faults { journal_stall: Duration::from_millis(ms.into()), ..healthy }
             }

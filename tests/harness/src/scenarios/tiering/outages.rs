@@ -1,11 +1,12 @@
 //! Scenario: the bucket corrupts uploads, answers a deposed leader late, and hangs. Then a node
-//! loses its disk.
+//! loses its disk, and a segment leaves the disks during a read.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 use waymark_client::{LeaderTransfer, TopicPartition};
+use waymark_sim_disk::conditions::DiskCondition;
 
 use super::{AT_ONCE, SOON};
 use crate::compacted::calls::Fetched;
@@ -23,7 +24,8 @@ use crate::workload::{LastError, Pace, until_ok};
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "bucket-outages",
     description: "The bucket corrupts uploads, and answers a leader after another one has swept. \
-        While it hangs, producers, local readers and retention go on. Then a disk is lost.",
+        While it hangs, producers, local readers and retention go on. Then a disk is lost, \
+        and a segment leaves while reads of it wait for a slow disk.",
     fault_kinds: &[
         FaultKind::Bucket,
         FaultKind::Down,
@@ -39,10 +41,14 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 /// More than a node has permits for reads, even without those whose chunks are cached.
 const COLD_READERS: i64 = 128;
+/// More than a node has permits for reads.
+const LOCAL_READERS: usize = 40;
 /// Some round trips, and far less than a cold fetch may wait.
 const LOCAL_FETCH: Duration = Duration::from_millis(100);
 /// Less than the load's partitions have by then.
 const RETENTION_BYTES: u32 = 10_000;
+/// Longer than an upload and the next checkpoint, which removes the segment.
+const READ_STALL_MS: u32 = 6_000;
 
 fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let topics = TieredTopics::begin(sim)?;
@@ -59,6 +65,7 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     sim.hosts.lose_disk(node);
     sim.hosts.restart(&[node]);
     sim.wait_until_whole()?;
+    offload_during_reads(sim, &topics)?;
     topics.settle(sim)
 }
 
@@ -134,6 +141,27 @@ fn hang(sim: &mut SimRun, topics: &TieredTopics) -> Result<(), Broken> {
     }
     sim.set_bucket_faults(None);
     sim.complete("cold readers get nothing after an outage", cold_readers).map(drop)
+}
+
+/// Reads find their offset on the disk, and wait for their turn until it is only in the bucket.
+fn offload_during_reads(sim: &mut SimRun, topics: &TieredTopics) -> Result<(), Broken> {
+    let set_disks = |sim: &SimRun, condition| {
+        sim.hosts.nodes().for_each(|node| sim.cluster.set_disk(node, condition));
+    };
+    // An upload that has read its segments is not held up by the disk.
+    sim.set_bucket_faults(Some(BucketFault::StallingUploads));
+    sim.pause(1_000..1_100)?;
+    let from = sim.cluster.at_leader(sim.first_partition(TOPIC), |view| view.local_start);
+    let attempt = Duration::from_millis((2 * READ_STALL_MS).into());
+    let readers =
+        (0..LOCAL_READERS).map(|_| topics.patient_reader(sim, from.unwrap_or(0), attempt));
+    let readers = join_all(readers.collect::<Vec<_>>());
+    set_disks(sim, DiskCondition::ReadsStall { ms: READ_STALL_MS });
+    let readers = start(sim, readers);
+    sim.pause(200..201)?;
+    set_disks(sim, DiskCondition::Healthy);
+    sim.set_bucket_faults(None);
+    sim.complete("a read does not go on in the bucket", readers).map(drop)
 }
 
 /// Returns the median time of some fetches of the newest record.
