@@ -319,7 +319,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("folder-unshared", "G1", Profile::BucketClaims, Breaks("S36"), 1),
     mutant("claim-ignored", "G1", Profile::BucketClaims, Says("despite a foreign claim"), 1),
     mutant("time-from-tail", "G2", Profile::BucketClaims, Breaks("S36b"), 1),
-    mutant("seam-out-of-range", "G2", Profile::BucketOutages, Breaks("S36b"), 1),
+    mutant("seam-out-of-range", "G2", Profile::BucketOutages, Says("has left the disk"), 1),
     mutant("miss-holds-permit", "G7", Profile::BucketOutages, Says("delays local records"), 1),
     mutant("orphan-stays", "G8", Profile::BucketClaims, Says("the bucket keeps orphans"), 1),
     mutant("bundle-never-grows", "G8", Profile::BucketClaims, Says("has not grown"), 1),

@@ -205,19 +205,6 @@ impl TieredTopics {
         PartitionCaller::new(self.topic, partition, sim.node_callers()).of_tiers(true)
     }
 
-    /// Returns a reader of the first partition from an offset on, whose calls may take `attempt`.
-    pub(crate) fn patient_reader(
-        &self,
-        sim: &SimRun,
-        from: i64,
-        attempt: Duration,
-    ) -> impl Future<Output = ()> + use<> {
-        let shared = Rc::clone(&self.partitions[0]);
-        let mut caller = self.caller(sim, 0).waiting_up_to(attempt);
-        let mut random = self.random.clone();
-        async move { shared.read_from(from, &mut caller, &mut random).await }
-    }
-
     /// Ends the clients. Then each partition must give all its records, and answer lookups.
     pub(crate) fn settle(mut self, sim: &mut SimRun) -> Result<(), Broken> {
         self.clients.clear();

@@ -9,7 +9,7 @@ use waymark_client::{LeaderTransfer, TopicPartition};
 use waymark_sim_disk::conditions::DiskCondition;
 
 use super::{AT_ONCE, SOON};
-use crate::compacted::calls::Fetched;
+use crate::compacted::calls::{Fetched, PartitionCaller};
 use crate::fault_kinds::FaultKind;
 use crate::history::Event;
 use crate::queued::start;
@@ -65,7 +65,7 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     sim.hosts.lose_disk(node);
     sim.hosts.restart(&[node]);
     sim.wait_until_whole()?;
-    offload_during_reads(sim, &topics)?;
+    offload_during_reads(sim)?;
     topics.settle(sim)
 }
 
@@ -144,24 +144,35 @@ fn hang(sim: &mut SimRun, topics: &TieredTopics) -> Result<(), Broken> {
 }
 
 /// Reads find their offset on the disk, and wait for their turn until it is only in the bucket.
-fn offload_during_reads(sim: &mut SimRun, topics: &TieredTopics) -> Result<(), Broken> {
+fn offload_during_reads(sim: &mut SimRun) -> Result<(), Broken> {
     let set_disks = |sim: &SimRun, condition| {
         sim.hosts.nodes().for_each(|node| sim.cluster.set_disk(node, condition));
     };
     // An upload that has read its segments is not held up by the disk.
     sim.set_bucket_faults(Some(BucketFault::StallingUploads));
     sim.pause(1_000..1_100)?;
-    let from = sim.cluster.at_leader(sim.first_partition(TOPIC), |view| view.local_start);
-    let attempt = Duration::from_millis((2 * READ_STALL_MS).into());
-    let readers =
-        (0..LOCAL_READERS).map(|_| topics.patient_reader(sim, from.unwrap_or(0), attempt));
+    let at = sim.first_partition(TOPIC);
+    let epoch = |sim: &SimRun| sim.cluster.at_leader(at, |view| view.leader_epoch);
+    let (first_epoch, from) = (epoch(sim), sim.cluster.at_leader(at, |view| view.local_start));
+    let leader = sim.cluster.leader_of(TOPIC, 0).unwrap_or(1);
+    let readers = (0..LOCAL_READERS).map(|_| {
+        let caller = PartitionCaller::new(at.topic, 0, vec![sim.cluster.caller_at(leader)]);
+        let attempt = Duration::from_millis((2 * READ_STALL_MS).into());
+        let mut caller = caller.of_tiers(true).waiting_up_to(attempt);
+        async move { caller.fetch(from.unwrap_or(0), 1).await }
+    });
     let readers = join_all(readers.collect::<Vec<_>>());
     set_disks(sim, DiskCondition::ReadsStall { ms: READ_STALL_MS });
     let readers = start(sim, readers);
     sim.pause(200..201)?;
     set_disks(sim, DiskCondition::Healthy);
     sim.set_bucket_faults(None);
-    sim.complete("a read does not go on in the bucket", readers).map(drop)
+    let answers = sim.complete("a slow read never ends", readers)?;
+    let is_served = |answer| matches!(answer, Some(Fetched::Batches { .. } | Fetched::Loading));
+    if epoch(sim) == first_epoch && !answers.into_iter().all(is_served) {
+        return Err(Broken("a read fails because its segment has left the disk".to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns the median time of some fetches of the newest record.
