@@ -22,6 +22,7 @@ use tower::Service;
 use crate::ids::NodeId;
 use crate::secret::Secret;
 use crate::suggested_command::SuggestedCommand;
+use crate::tls::CertificateId;
 
 /// HTTP/2 flow-control window of one stream, bytes.
 pub const STREAM_WINDOW: u32 = 16 << 20;
@@ -78,8 +79,10 @@ pub struct TlsPeer {
     pub user: Option<String>,
     /// The nodes of this cluster for which the certificate was issued.
     pub nodes: Vec<NodeId>,
-    /// The nodes for which it was issued, if all are removed. The other fields are then empty.
+    /// The nodes for which it was issued, if all are removed. The fields above are then empty.
     pub removed: Vec<NodeId>,
+    /// The certificate, if there was one.
+    pub certificate: Option<CertificateId>,
 }
 
 impl TlsPeer {
@@ -99,6 +102,12 @@ impl TlsPeer {
     #[must_use]
     pub fn removed(removed: Vec<NodeId>) -> Self {
         Self { removed, ..Self::default() }
+    }
+
+    /// Adds the certificate's id.
+    #[must_use]
+    pub fn with_certificate(self, id: CertificateId) -> Self {
+        Self { certificate: Some(id), ..self }
     }
 
     /// Returns why the certificate is refused, if it is a removed node's.
@@ -217,6 +226,11 @@ pub trait Dial: Send + Sync + Debug + 'static {
         None
     }
 
+    /// Returns the certificate that a node's dialler presents now.
+    fn certificate(&self) -> Option<CertificateId> {
+        None
+    }
+
     /// Returns whether all addresses lead to the same cluster, as in a simulated network. A client
     /// then does not compare its bootstrap addresses.
     fn reaches_one_cluster(&self) -> bool {
@@ -230,6 +244,11 @@ pub trait Dial: Send + Sync + Debug + 'static {
 
     /// Returns the `authorization` header for a call over this dialler's connections.
     fn authorization(&self) -> Option<Secret> {
+        None
+    }
+
+    /// Returns the address of the browser on whose behalf a console calls.
+    fn browser_address(&self) -> Option<std::net::IpAddr> {
         None
     }
 }

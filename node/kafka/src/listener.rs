@@ -107,6 +107,11 @@ async fn secure(mut socket: Socket, service: &mut KafkaService) -> Option<Socket
         socket.log_refusal(&why);
         return None;
     }
+    let checked = service.parts.access.check_certificate(&peer);
+    if let Err(failure) = service.connection.closing.run_until_cancelled(checked).await? {
+        socket.log_refusal(&failure.message);
+        return None;
+    }
     let login = Login::of_certificate(&peer).or(listener.allows_anonymous.then(Login::default));
     let refusal = match login.map(|login| service.log_in(socket.account(), login)) {
         Some(Ok(())) => return Some(socket),

@@ -229,6 +229,7 @@ impl KafkaService {
         let guard =
             self.parts.access.guard(Caller { login: login.clone(), ..self.caller().clone() });
         self.parts.budget.log_in(account, &guard)?;
+        guard.note_login("kafka");
         self.guard = guard;
         self.connection.login.send_replace(login);
         Ok(())

@@ -37,6 +37,7 @@ pub struct RunningNode {
     metrics: Option<Endpoint>,
     kafka: Option<KafkaListener>,
     registry: Option<Listener>,
+    access: Arc<AccessControl>,
     /// Signals to client streams that shutdown has begun.
     draining: CancellationToken,
     background: CancellationToken,
@@ -115,8 +116,8 @@ impl RunningNode {
             let checking = check.run(consensus.clone());
             tokio::spawn(background.clone().run_until_cancelled_owned(checking));
         }
-        let access = config.is_secured().then_some(access);
-        let upkeep = upkeep(broker, access, tls, env, consensus.clone());
+        let upkeep =
+            upkeep(broker, Arc::clone(&access), config.is_secured(), tls, env, consensus.clone());
         tokio::spawn(background.clone().run_until_cancelled_owned(upkeep));
         Ok(Self {
             consensus,
@@ -127,6 +128,7 @@ impl RunningNode {
             metrics,
             kafka,
             registry,
+            access,
             draining,
             background,
         })
@@ -182,6 +184,7 @@ impl RunningNode {
             OptionFuture::from(kafka),
             OptionFuture::from(registry)
         );
+        self.access.flush_audit_topic().await;
         if timeout(LAST_CHECKPOINTS, self.consensus.shutdown()).await.is_err() {
             tracing::warn!("stopping without the last checkpoints");
         }
@@ -223,14 +226,17 @@ async fn start_broker(
 /// Runs the background work of the broker, of access control and of TLS.
 async fn upkeep(
     broker: Broker,
-    access: Option<Arc<AccessControl>>,
+    access: Arc<AccessControl>,
+    is_secured: bool,
     tls: Option<Arc<Tls>>,
     env: Env,
     consensus: Consensus,
 ) {
     futures::join!(
         broker.run(),
-        OptionFuture::from(access.as_ref().map(|access| access.run())),
+        OptionFuture::from(tls.as_ref().map(|tls| access.follow_revoked(&tls.revoked.0))),
+        OptionFuture::from(is_secured.then(|| access.run())),
+        access.run_audit_topic(),
         OptionFuture::from(tls.as_ref().map(|tls| tls.run(&env, &consensus)))
     );
 }

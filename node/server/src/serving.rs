@@ -52,6 +52,10 @@ impl<'a> Serving<'a> {
             clock: Arc::clone(&env.clock),
             compute: env.compute,
         });
+        if let Some(tls) = &tls {
+            // No listener opens before it knows the revocations in the node's checkpoint.
+            access.copy_revoked(&tls.revoked.0, 0);
+        }
         let peers = config.is_secured().then(|| consensus.directory().clone());
         let channels = Arc::new(NodeChannels::new(Arc::clone(&env.dial), broker, peers));
         let (budget, draining) = (options::clients(config), CancellationToken::new());

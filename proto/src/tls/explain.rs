@@ -27,6 +27,8 @@ pub struct TlsError {
 
 const NO_TLS: &str = "the other end does not speak TLS on this port: set \
     security.protocol=PLAINTEXT, or give the node tls.dir";
+const REVOKED: &str = "issue a new one with `waymark cert user` or `waymark cert node`, or take a \
+    mistake back with `waymark cert unrevoke`";
 
 impl TlsError {
     /// The words with which every such error begins.
@@ -136,6 +138,7 @@ fn of_fault(fault: &CertificateError) -> String {
             both ends the cluster's ca.crt (ssl.ca.location of a client, tls.dir of a node)"
                 .to_owned()
         }
+        Is::Revoked => format!("is revoked: {REVOKED}"),
         Is::ExpiredContext { time, not_after } => format!(
             "expired at {}, and the clock here says {}: renew it with `waymark cert renew`",
             shown(*not_after),
@@ -192,6 +195,9 @@ fn of_alert(alert: AlertDescription, side: Side) -> String {
             "{other} finds {own} expired or not valid yet: renew it with `waymark cert renew`, or \
              set the clocks"
         ),
+        AlertDescription::CertificateRevoked => {
+            format!("{other} says that {own} is revoked: {REVOKED}")
+        }
         AlertDescription::CertificateRequired => format!(
             "{other} requires a certificate: set ssl.certificate.location and ssl.key.location"
         ),

@@ -1,6 +1,7 @@
 //! TLS as clients and nodes share it: reading PEM files, the dialling side of a handshake, and
 //! errors that name cause and cure.
 
+mod certificate_id;
 mod explain;
 mod files;
 mod flaw;
@@ -17,6 +18,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+pub use self::certificate_id::{CertificateId, InvalidCertificateId};
 pub use self::explain::{Side, TlsError};
 pub use self::files::{
     read_certificates, read_key_pair, read_key_set, read_roots, read_token, system_roots,

@@ -1,6 +1,8 @@
 //! `user add|list|password|remove`. A password is never an argument.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -10,6 +12,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::changed::report;
 use crate::admin::Admin;
+use crate::admin::words::rfc3339;
 use crate::cli::exit::{EXIT_CODES, Exit, Failure};
 use crate::cli::input::read_password;
 use crate::cli::output::{Output, rendered, table};
@@ -23,7 +26,16 @@ pub(in crate::cli) enum UserCommand {
     #[command(after_help = EXIT_CODES)]
     List,
     /// Give a user a new password, and close the connections that used the old one
-    Password(PasswordArguments),
+    Password {
+        #[command(flatten)]
+        arguments: PasswordArguments,
+        /// Keep the old password and its connections for this time, for example 1h; at most 30d
+        #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+        keep_old: Option<Duration>,
+        /// Set no password, but end those that --keep-old has kept
+        #[arg(long, conflicts_with_all = ["keep_old", "password_file"])]
+        end_old: bool,
+    },
     /// Remove a user's password, and close its connections; its ACLs stay
     #[command(after_help = EXIT_CODES)]
     Remove {
@@ -45,6 +57,15 @@ pub(in crate::cli) struct PasswordArguments {
     password_file: Option<PathBuf>,
 }
 
+/// What becomes of the password that a user has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum PresentPassword {
+    /// The user is new.
+    Absent,
+    Ends,
+    KeptFor(Duration),
+}
+
 /// Takes a name with or without `User:`.
 pub(super) fn user_name(text: &str) -> Result<String, String> {
     let name = text.strip_prefix("User:").unwrap_or(text);
@@ -57,8 +78,19 @@ pub(super) async fn run(
     out: &mut Output,
 ) -> Result<Exit, Failure> {
     match command {
-        UserCommand::Add(arguments) => store(arguments, true, admin, out).await,
-        UserCommand::Password(arguments) => store(arguments, false, admin, out).await,
+        UserCommand::Add(arguments) => store(arguments, PresentPassword::Absent, admin, out).await,
+        UserCommand::Password {
+            arguments: PasswordArguments { name, .. }, end_old: true, ..
+        } => {
+            let ended = admin.end_old_passwords(&name).await;
+            let changed = ended.map_err(|error| refused_rotation(&name, &error))?;
+            let text = format!("only the newest password of {} is valid now", printable(&name));
+            report(out, &changed, json!({ "user": name }), &text)
+        }
+        UserCommand::Password { arguments, keep_old, .. } => {
+            let present = keep_old.map_or(PresentPassword::Ends, PresentPassword::KeptFor);
+            store(arguments, present, admin, out).await
+        }
         UserCommand::Remove { name } => {
             if admin.list_users().await?.iter().all(|user| user.name != name) {
                 return Err(no_password(&name));
@@ -67,26 +99,46 @@ pub(super) async fn run(
             let text = format!("removed user {shown}; its ACLs stay until `waymark acl remove`");
             report(out, &admin.remove_user(&name).await?, json!({ "user": name }), &text)
         }
-        UserCommand::List => {
-            let users = admin.list_users().await?;
-            let mut rows = table(["user", "mechanisms"]);
-            rows.add_rows(
-                users.iter().map(|user| [printable(&user.name), user.mechanisms.join(", ")]),
-            );
-            let text =
-                if users.is_empty() { "no user has a password".into() } else { rendered(&rows) };
-            out.either(&json!({ "users": users }), |_| text).map(|()| Exit::Done)
-        }
+        UserCommand::List => list(admin, out).await,
     }
+}
+
+async fn list(admin: &Admin, out: &mut Output) -> Result<Exit, Failure> {
+    let users = admin.list_users().await?;
+    let old = match admin.list_old_passwords().await {
+        // An older node keeps none.
+        Err(error) if error.is(ErrorCode::Unsupported) => Vec::new(),
+        listed => listed?,
+    };
+    let mut ends: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
+    for password in &old {
+        ends.entry(&password.user).or_default().push(password.until_ms);
+    }
+    let further = (!old.is_empty()).then_some("old password until");
+    let (mut rows, mut all) =
+        (table(["user", "mechanisms"].into_iter().chain(further)), Vec::new());
+    for user in &users {
+        let ends = ends.remove(user.name.as_str()).unwrap_or_default();
+        let times: Vec<String> = ends.iter().copied().map(rfc3339).collect();
+        let times = if times.is_empty() { "-".to_owned() } else { times.join(", ") };
+        let cells = [printable(&user.name), user.mechanisms.join(", ")];
+        rows.add_row(cells.into_iter().chain(further.map(|_| times)));
+        let mut json = json!(user);
+        json["old_passwords_until_ms"] = ends.into();
+        all.push(json);
+    }
+    let text = if users.is_empty() { "no user has a password".into() } else { rendered(&rows) };
+    out.either(&json!({ "users": all }), |_| text).map(|()| Exit::Done)
 }
 
 async fn store(
     arguments: PasswordArguments,
-    is_new: bool,
+    present: PresentPassword,
     admin: &Admin,
     out: &mut Output,
 ) -> Result<Exit, Failure> {
     let PasswordArguments { name, password_file } = arguments;
+    let is_new = present == PresentPassword::Absent;
     if is_new && name.contains(':') {
         return Err(Failure::unusable("a user with a password has no colon in its name"));
     }
@@ -99,13 +151,21 @@ async fn store(
             "the file has several lines: it must hold only the password",
         ));
     }
-    let stored = match is_new {
-        true => admin.add_user(&name, &password).await,
-        false => admin.set_password(&name, &password).await,
+    let refusal = |error| refused(&name, is_new, &error);
+    let (changed, old_until_ms) = match present {
+        PresentPassword::Absent => (admin.add_user(&name, &password).await.map_err(refusal)?, None),
+        PresentPassword::Ends => {
+            (admin.set_password(&name, &password).await.map_err(refusal)?, None)
+        }
+        PresentPassword::KeptFor(time) => {
+            let rotated = admin.rotate_password(&name, &password, time).await;
+            let rotated = rotated.map_err(|error| refused_rotation(&name, &error))?;
+            (rotated.changed, rotated.old_until_ms)
+        }
     };
-    let changed = stored.map_err(|error| refused(&name, is_new, &error))?;
     let verb = if is_new { "added user" } else { "changed the password of" };
-    let done = format!("{verb} {}", printable(&name));
+    let kept = old_until_ms.map(|end| format!(", and kept the old one until {}", rfc3339(end)));
+    let done = format!("{verb} {}{}", printable(&name), kept.unwrap_or_default());
     let generated = password_file.is_none().then(|| password.expose());
     let text = match generated {
         Some(password) => format!(
@@ -113,7 +173,11 @@ async fn store(
         ),
         None => done,
     };
-    report(out, &changed, json!({ "user": name, "password": generated }), &text)
+    let mut json = json!({ "user": name, "password": generated });
+    if matches!(present, PresentPassword::KeptFor(_)) {
+        json["old_until_ms"] = old_until_ms.into();
+    }
+    report(out, &changed, json, &text)
 }
 
 /// Returns the operand that [`user_name`] reads as this name.
@@ -129,6 +193,15 @@ fn no_password(name: &str) -> Failure {
         _ => format!("; shut a certificate's user out with: {}", deny.flag("all-resources")),
     };
     Failure::new(Exit::Refused, format!("user {name:?} has no password{cure}"))
+}
+
+fn refused_rotation(name: &str, error: &Error) -> Failure {
+    if !error.is(ErrorCode::Unsupported) {
+        return refused(name, false, error);
+    }
+    let why = "this cluster cannot keep old passwords yet, so nothing has changed: upgrade every \
+        node, and run `waymark cluster upgrade --finish`";
+    Failure::new(Exit::Refused, why)
 }
 
 fn refused(name: &str, is_new: bool, error: &Error) -> Failure {

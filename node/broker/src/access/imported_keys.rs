@@ -3,7 +3,8 @@
 //! other, or the old password would go on working.
 //!
 //! An imported server key ends with an extra zero byte. HMAC pads its key with zeros, so the key
-//! signs as before, also on older nodes, and the stored format needs no new field.
+//! signs as before, also on older nodes, and the stored format needs no new field. A key that a
+//! node has derived with the salt of an import ends with two.
 
 use tokio::sync::{Mutex, MutexGuard};
 use waymark_node_base::mutants;
@@ -14,18 +15,28 @@ use super::scram::ITERATIONS;
 
 /// The number of users whose keys a node imports at a time.
 const LOCKS: usize = 64;
+/// The end of a server key that a node has derived with the salt of an import.
+const DERIVED: [u8; 2] = [0; 2];
 
 /// Marks keys as imported.
 pub(super) fn mark_as_imported(credential: &mut Credential) {
     credential.server_key = [&credential.server_key[..], &[0]].concat().into();
 }
 
-/// Returns whether a node has derived these keys. Release 0.3.0 marked no import, so the salt and
-/// the iterations must be a node's too.
+/// Marks keys as a node's, if their salt or their iterations would let them pass for imported.
+pub(super) fn mark_as_derived(credential: &mut Credential) {
+    if !is_derived(credential) && !mutants::planted!("rotated-keys-pass-as-imported") {
+        credential.server_key = [&credential.server_key[..], &DERIVED].concat().into();
+    }
+}
+
+/// Returns whether a node has derived these keys. Release 0.3.0 marked no import, so without a mark
+/// the salt and the iterations must be a node's too.
 pub(super) fn is_derived(credential: &Credential) -> bool {
-    credential.server_key.len() == credential.stored_key.len()
-        && credential.salt.len() == SALT_BYTES
-        && credential.iterations == *ITERATIONS.end()
+    let Credential { iterations, salt, stored_key, server_key } = credential;
+    let is_usual = salt.len() == SALT_BYTES && iterations == ITERATIONS.end();
+    server_key.len() == stored_key.len() + DERIVED.len()
+        || (server_key.len() == stored_key.len() && is_usual)
 }
 
 /// Returns the mechanisms whose stored keys an import makes obsolete without replacing them.

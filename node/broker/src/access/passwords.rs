@@ -11,16 +11,20 @@ use parking_lot::Mutex;
 use ring::hmac;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 use waymark_node_base::mutants;
-use waymark_node_state::access::{Credential, Credentials, MAX_ENTITIES, Mechanism};
+use waymark_node_state::access::{
+    Credential, Credentials, MAX_ENTITIES, MAX_OLD_PASSWORDS, Mechanism,
+};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::secret::{Secret, random_bytes};
 
 use super::AccessControl;
 use super::caller::{Login, Validity};
-use super::imported_keys::{ImportLocks, is_derived};
+use super::imported_keys::{ImportLocks, is_derived, mark_as_derived};
+use super::old_logins::OldLogins;
 use super::scram::{self, ClientFirst, ITERATIONS, ScramExchange};
+use super::valid_keys::{ValidKeys, end_of_key};
 
 /// The most passwords that are hashed at a time, so that logins leave the processors to Raft.
 const CONCURRENT_HASHES: usize = 2;
@@ -33,6 +37,10 @@ const WINDOW: Duration = Duration::from_secs(60);
 /// The most pairs of name and address whose failures are counted. Others get the long delay.
 const MOST_COUNTED: usize = 10_000;
 pub(super) const SALT_BYTES: usize = 32;
+/// The lengths of a password that a node takes, in characters.
+const LENGTHS: std::ops::RangeInclusive<usize> = 12..=1_024;
+/// The longest wait for the end of an old password, which notices a clock that was set.
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 const WRONG: &str = "the user does not exist or the password is wrong: check sasl.username and \
     sasl.password, or set a new one with `waymark user password`";
@@ -44,19 +52,21 @@ type FailureCounts = BTreeMap<(Bytes, Option<IpAddr>), (Instant, u32)>;
 pub(super) struct Passwords {
     /// Lives only in this process.
     key: hmac::Key,
-    /// For each user, the tag of the stored key and the password that matched last.
-    verified: Mutex<BTreeMap<String, Bytes>>,
+    /// For each stored key that a password has matched, the tag of both. A user's old and new
+    /// passwords take turns, and gRPC sends one with every call.
+    verified: Mutex<BTreeMap<Bytes, Bytes>>,
     hashing: Arc<Semaphore>,
     failures: Mutex<FailureCounts>,
     pub(super) imports: ImportLocks,
+    old_logins: OldLogins,
 }
 
 impl Default for Passwords {
     fn default() -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &random_bytes::<32>());
         let hashing = Arc::new(Semaphore::new(CONCURRENT_HASHES));
-        let imports = ImportLocks::default();
-        Self { key, verified: Mutex::default(), hashing, failures: Mutex::default(), imports }
+        let (verified, failures, imports, old_logins) = Default::default();
+        Self { key, verified, hashing, failures, imports, old_logins }
     }
 }
 
@@ -72,23 +82,24 @@ impl Passwords {
         Credential { iterations: *ITERATIONS.end(), salt, stored_key, server_key }
     }
 
-    fn remembered(&self, user: &str, stored: &Credentials, password: &str) -> Option<Mechanism> {
-        let known = self.verified.lock().get(user)?.clone();
-        let matches = |it: &Credential| self.tag(&it.stored_key, password).ct_eq(&known).into();
-        stored.iter().find(|(_, credential)| matches(credential)).map(|(mechanism, _)| *mechanism)
+    fn remembered(&self, keys: &ValidKeys, password: &str) -> Option<(Mechanism, Bytes)> {
+        let matches = |(_, key): &(Mechanism, &Bytes)| {
+            let known = self.verified.lock().get(*key).cloned();
+            known.is_some_and(|known| self.tag(key, password).ct_eq(&known).into())
+        };
+        keys.stored_keys().find(matches).map(|(mechanism, key)| (mechanism, key.clone()))
     }
 
-    fn remember(&self, user: &str, credential: &Credential, password: &str) {
-        let (tag, mut verified) =
-            (self.tag(&credential.stored_key, password), self.verified.lock());
-        if verified.len() > MAX_ENTITIES {
+    fn remember(&self, stored_key: &Bytes, password: &str) {
+        let (tag, mut verified) = (self.tag(stored_key, password), self.verified.lock());
+        if verified.len() > MAX_ENTITIES * (1 + MAX_OLD_PASSWORDS) {
             verified.clear();
         }
-        verified.insert(user.to_owned(), tag);
+        verified.insert(stored_key.clone(), tag);
     }
 
     /// Counts a failure, and returns the delay of its answer.
-    fn delay(&self, user: &str, from: Option<SocketAddr>) -> Duration {
+    pub(super) fn delay(&self, user: &str, from: Option<SocketAddr>) -> Duration {
         let key = (self.tag(b"failure", user), from.map(|from| from.ip()));
         let (now, mut failures) = (Instant::now(), self.failures.lock());
         if failures.len() >= MOST_COUNTED {
@@ -106,8 +117,16 @@ impl Passwords {
     }
 }
 
-fn login(user: &str, mechanism: Mechanism, credential: &Credential) -> Login {
-    Login::of_user(user, Validity::Password(mechanism, credential.stored_key.clone()))
+fn login(user: &str, mechanism: Mechanism, stored_key: Bytes) -> Login {
+    Login::of_user(user, Validity::Password(mechanism, stored_key))
+}
+
+/// Refuses a new password that is too short or too long.
+pub(super) fn check_length(password: &Secret) -> Result<(), Failure> {
+    if LENGTHS.contains(&password.expose().chars().count()) {
+        return Ok(());
+    }
+    Err(Failure::new(FailureCode::InvalidArgument, "a password has 12 to 1024 characters"))
 }
 
 impl AccessControl {
@@ -122,43 +141,47 @@ impl AccessControl {
         from: Option<SocketAddr>,
     ) -> Result<Login, Failure> {
         let (began, passwords) = (Instant::now(), &self.passwords);
-        let known = self.read(|state| state.users.get(user).cloned())?;
+        let known = self.valid_keys(user)?;
         let exists = known.is_some();
         let invented = || Mechanism::VALUES.iter().map(|it| (*it, passwords.invented(*it, user)));
-        let stored = known.unwrap_or_else(|| invented().collect());
+        let keys =
+            known.unwrap_or_else(|| ValidKeys { newest: invented().collect(), old: Vec::new() });
         if mutants::planted!("password-in-log") {
             tracing::debug!(user, password = password.expose(), "a password is checked");
         }
-        match self.matching(user, &stored, password).await {
-            Some(mechanism) => Ok(login(user, mechanism, &stored[&mechanism])),
-            None => Err(self.refuse(user, exists, from, began).await),
+        let Some((mechanism, key)) = self.matching(&keys, password).await else {
+            return Err(self.refuse(user, exists, from, began).await);
+        };
+        if keys.newest.get(&mechanism).is_none_or(|newest| newest.stored_key != key) {
+            self.note_old_login(user, from);
         }
+        Ok(login(user, mechanism, key))
     }
 
-    /// Returns the mechanism whose credential the password matches.
-    async fn matching(
-        &self,
-        user: &str,
-        stored: &Credentials,
-        password: Secret,
-    ) -> Option<Mechanism> {
-        let remembered = || self.passwords.remembered(user, stored, password.expose());
-        if let Some(mechanism) = remembered() {
-            return Some(mechanism);
+    /// Returns the mechanism and the stored key that the password matches.
+    async fn matching(&self, keys: &ValidKeys, password: Secret) -> Option<(Mechanism, Bytes)> {
+        let remembered = || self.passwords.remembered(keys, password.expose());
+        if let Some(matched) = remembered() {
+            return Some(matched);
         }
         let turn = Arc::clone(&self.passwords.hashing).acquire_owned().await;
         // Hundreds of clients of one user log in at once, and the first has just been checked.
-        if let Some(mechanism) = remembered() {
-            return Some(mechanism);
+        if let Some(matched) = remembered() {
+            return Some(matched);
         }
-        let (all, given) = (stored.clone(), password.clone());
+        let (keys, given) = (keys.clone(), password.clone());
         let hashed = self.parts.compute.run(move || {
             let _turn = turn;
-            all.into_iter().find(|(of, stored)| scram::is_password_of(*of, stored, given.expose()))
+            keys.matching(given.expose())
         });
-        let (mechanism, credential) = hashed.await?;
-        self.passwords.remember(user, &credential, password.expose());
-        Some(mechanism)
+        let (mechanism, key) = hashed.await?;
+        self.passwords.remember(&key, password.expose());
+        Some((mechanism, key))
+    }
+
+    fn note_old_login(&self, user: &str, from: Option<SocketAddr>) {
+        self.stats().old_password_logins.one();
+        self.passwords.old_logins.log(user, from);
     }
 
     /// Returns a password's credentials for both mechanisms. Keeps each of `stored` that matches,
@@ -184,6 +207,31 @@ impl AccessControl {
         derived.await
     }
 
+    /// Returns a password's credentials for both mechanisms, with the salts and the iterations of
+    /// those in `stored`.
+    pub(super) async fn credentials_with_salts_of(
+        &self,
+        password: Secret,
+        stored: Credentials,
+    ) -> Credentials {
+        let turn = Arc::clone(&self.passwords.hashing).acquire_owned().await;
+        let derived = self.parts.compute.run(move || {
+            let _turn = turn;
+            let each = Mechanism::VALUES.iter().map(|&of| {
+                let new_salt = random_bytes::<SALT_BYTES>();
+                let (salt, iterations) = match stored.get(&of) {
+                    Some(stored) => (&stored.salt[..], stored.iterations),
+                    None => (&new_salt[..], *ITERATIONS.end()),
+                };
+                let mut credential = scram::derive(of, password.expose(), salt, iterations);
+                mark_as_derived(&mut credential);
+                (of, credential)
+            });
+            each.collect()
+        });
+        derived.await
+    }
+
     /// Begins a SCRAM exchange with the client's first message.
     ///
     /// # Errors
@@ -196,9 +244,13 @@ impl AccessControl {
         let why = "SCRAM's first message is malformed, or its authorization id is another user's";
         let first = ClientFirst::read(message)
             .ok_or_else(|| Failure::new(FailureCode::Unauthenticated, why))?;
-        let stored = self.read(|state| state.users.get(&first.user)?.get(&mechanism).cloned())?;
+        let ValidKeys { mut newest, old } = self.valid_keys(&first.user)?.unwrap_or_default();
+        let stored = newest.remove(&mechanism);
         let credential = stored.unwrap_or_else(|| self.passwords.invented(mechanism, &first.user));
-        Ok(ScramExchange::new(mechanism, credential, first, Secret::generate().expose()))
+        let mut exchange =
+            ScramExchange::new(mechanism, credential, first, Secret::generate().expose());
+        exchange.old.extend(old.into_iter().filter_map(|mut old| old.keys.remove(&mechanism)));
+        Ok(exchange)
     }
 
     /// Ends an exchange with the client's proof. Also returns the server's last message.
@@ -213,7 +265,12 @@ impl AccessControl {
     ) -> Result<(Login, String), Failure> {
         let ScramExchange { mechanism, credential, first, .. } = exchange;
         match exchange.verify(message) {
-            Some(last) => Ok((login(&first.user, *mechanism, credential), last)),
+            Some((proved, last)) => {
+                if proved.stored_key != credential.stored_key {
+                    self.note_old_login(&first.user, from);
+                }
+                Ok((login(&first.user, *mechanism, proved.stored_key.clone()), last))
+            }
             None => {
                 let exists = !credential.stored_key.is_empty();
                 Err(self.refuse(&first.user, exists, from, Instant::now()).await)
@@ -235,21 +292,24 @@ impl AccessControl {
         Failure::new(FailureCode::Unauthenticated, WRONG)
     }
 
-    /// Resolves once the password of a login has been changed or deleted. Other logins never do.
+    /// Resolves once the password of a login has ended. Other logins never do.
     pub async fn until_revoked(&self, login: &Login) {
         let Validity::Password(mechanism, key) = &login.validity else {
             return std::future::pending().await;
         };
         let mut changes = self.parts.store.changes();
         loop {
-            let is_revoked = self.read(|state| {
-                let stored = state.users.get(login.user()).and_then(|all| all.get(mechanism));
-                stored.is_none_or(|stored| stored.stored_key != *key)
-            });
-            if is_revoked == Ok(true) && !mutants::planted!("stream-keeps-rights") {
-                return;
-            }
-            if changes.changed().await.is_err() {
+            let end = self.read(|state| end_of_key(state, login.user(), *mechanism, key));
+            let left = end.ok().flatten().map(|end| end.saturating_sub(self.majority_time_ms()));
+            let changed = match left {
+                Some(..=0) if !mutants::planted!("stream-keeps-rights") => return,
+                Some(left @ 1..) if !mutants::planted!("old-connection-stays") => {
+                    let wait = Duration::from_millis(left.cast_unsigned()).min(LONGEST_WAIT);
+                    timeout(wait, changes.changed()).await.unwrap_or(Ok(()))
+                }
+                _ => changes.changed().await,
+            };
+            if changed.is_err() {
                 return std::future::pending().await;
             }
         }

@@ -60,9 +60,13 @@ pub(super) fn derive(
     credential_from_salted(mechanism, &salted, salt, iterations)
 }
 
+/// Returns the stored key that a password has with the salt and the iterations of `like`.
+pub(super) fn stored_key_of(mechanism: Mechanism, like: &Credential, password: &str) -> Bytes {
+    derive(mechanism, password, &like.salt, like.iterations).stored_key
+}
+
 pub(super) fn is_password_of(mechanism: Mechanism, stored: &Credential, password: &str) -> bool {
-    let derived = derive(mechanism, password, &stored.salt, stored.iterations);
-    derived.stored_key.ct_eq(&stored.stored_key).into()
+    stored_key_of(mechanism, stored, password).ct_eq(&stored.stored_key).into()
 }
 
 /// A client's first message.
@@ -97,6 +101,8 @@ impl ClientFirst {
 pub struct ScramExchange {
     pub(super) mechanism: Mechanism,
     pub(super) credential: Credential,
+    /// The keys of the user's old passwords, which have the same salt and iterations.
+    pub(super) old: Vec<Credential>,
     pub(super) first: ClientFirst,
     /// The nonces of the client and of the server.
     nonce: String,
@@ -110,7 +116,7 @@ impl ScramExchange {
         own_nonce: &str,
     ) -> Self {
         let nonce = format!("{}{own_nonce}", first.nonce);
-        Self { mechanism, credential, first, nonce }
+        Self { mechanism, credential, old: Vec::new(), first, nonce }
     }
 
     /// Returns the server's first message.
@@ -120,8 +126,8 @@ impl ScramExchange {
         format!("r={},s={},i={iterations}", self.nonce, STANDARD.encode(salt))
     }
 
-    /// Returns the server's last message, if the client's proves the password.
-    pub(super) fn verify(&self, message: &[u8]) -> Option<String> {
+    /// Returns the keys of the password that a client's message proves, and the server's answer.
+    pub(super) fn verify(&self, message: &[u8]) -> Option<(&Credential, String)> {
         let (signed, proof) = std::str::from_utf8(message).ok()?.rsplit_once(",p=")?;
         let mut fields = signed.split(',');
         let header = STANDARD.decode(fields.next()?.strip_prefix("c=")?).ok()?;
@@ -135,14 +141,20 @@ impl ScramExchange {
             return None;
         }
         let exchanged = format!("{},{},{signed}", self.first.bare, self.challenge());
-        let Credential { stored_key, server_key, .. } = &self.credential;
-        let signature = sign(self.mechanism, stored_key, &exchanged);
-        let proof = STANDARD.decode(proof).ok().filter(|it| it.len() == stored_key.len())?;
-        let client_key: Vec<u8> =
-            proof.iter().zip(signature.as_ref()).map(|(a, b)| a ^ b).collect();
-        let is_proved: bool = hash(self.mechanism, &client_key).as_ref().ct_eq(stored_key).into();
-        is_proved
-            .then(|| format!("v={}", STANDARD.encode(sign(self.mechanism, server_key, &exchanged))))
+        let proof = STANDARD.decode(proof).ok()?;
+        let is_proved = |Credential { stored_key, .. }: &&Credential| {
+            let signature = sign(self.mechanism, stored_key, &exchanged);
+            let client_key: Vec<u8> =
+                proof.iter().zip(signature.as_ref()).map(|(a, b)| a ^ b).collect();
+            let matches = hash(self.mechanism, &client_key).as_ref().ct_eq(stored_key);
+            proof.len() == stored_key.len() && bool::from(matches)
+        };
+        let proved = std::iter::once(&self.credential).chain(&self.old).find(is_proved)?;
+        // The client checks the signature with the password that it has.
+        let signer =
+            if mutants::planted!("scram-signs-with-newest") { &self.credential } else { proved };
+        let signature = sign(self.mechanism, &signer.server_key, &exchanged);
+        Some((proved, format!("v={}", STANDARD.encode(signature))))
     }
 }
 
@@ -181,9 +193,23 @@ mod tests {
     fn the_example_of_the_rfc_succeeds_and_another_proof_fails() {
         let last =
             format!("c=biws,r={CLIENT}{SERVER},p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=");
-        let answer = exchange().verify(last.as_bytes());
+        let answer = exchange().verify(last.as_bytes()).map(|(_, answer)| answer);
         assert_eq!(answer.as_deref(), Some("v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="));
         assert_eq!(exchange().verify(last.replace("dHzb", "dHzc").as_bytes()), None);
+    }
+
+    #[test]
+    fn an_old_password_gets_the_signature_of_its_own_key() {
+        let last = proof_with(&format!("{CLIENT}{SERVER}"));
+        let answer = |of: &ScramExchange| of.verify(last.as_bytes()).map(|(_, answer)| answer);
+        let (expected, mut rotated) = (answer(&exchange()), exchange());
+        let new = derive(Mechanism::Sha256, "ball pen", &salt(), 4_096);
+        let old = std::mem::replace(&mut rotated.credential, new);
+        assert_eq!(answer(&rotated), None);
+        rotated.old.push(old);
+        assert_eq!(answer(&rotated), expected);
+        let _bug = mutants::plant("scram-signs-with-newest");
+        assert_ne!(answer(&rotated), expected);
     }
 
     #[test]

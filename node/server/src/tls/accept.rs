@@ -24,6 +24,7 @@ use super::Tls;
 use super::certificate::Certificate;
 use super::key_set::{KeySet, verify};
 use super::removal;
+use super::revocation::UnrevokedVerifier;
 use super::trusted::WhileTrusted;
 
 /// The first byte of a handshake. No request of HTTP or of Kafka's protocol begins with it.
@@ -100,13 +101,17 @@ impl Acceptor {
         let Some(chain) = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec) else {
             return Ok(BoxedIo::new(stream, remote).with_tls(TlsPeer::default()));
         };
-        let peer = self.peer(&set, &chain);
+        let certificate = chain.first().and_then(|der| Certificate::read(der)).unwrap_or_default();
+        self.tls.log_first_use(&certificate, remote);
+        let peer = self.peer(&set, &certificate, &chain);
         let stream = WhileTrusted::new(stream, chain, !peer.nodes.is_empty(), sets);
-        let stream = BoxedIo::new(stream, remote);
-        if peer.nodes.is_empty() {
-            return Ok(stream.with_tls(peer));
-        }
-        Ok(removal::of_nodes(stream, peer.nodes, self.directory))
+        let stream = BoxedIo::new(self.tls.revoked.until_revoked(certificate.id, stream), remote);
+        let (stream, peer) = if peer.nodes.is_empty() {
+            (stream, peer)
+        } else {
+            removal::of_nodes(stream, peer.nodes, self.directory)
+        };
+        Ok(stream.with_tls(peer.with_certificate(certificate.id)))
     }
 
     fn config(&self, set: &KeySet) -> io::Result<ServerConfig> {
@@ -120,12 +125,13 @@ impl Acceptor {
             Port::KafkaSasl => (rustls::ALL_VERSIONS, &unasked, public),
             _ => (rustls::ALL_VERSIONS, &set.of_clients, public),
         };
+        let (verifier, revoked) = (Arc::clone(verifier), self.tls.revoked.clone());
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(versions)
             .map_err(io::Error::other)?
-            .with_client_cert_verifier(Arc::clone(verifier))
+            .with_client_cert_verifier(Arc::new(UnrevokedVerifier { verifier, revoked }))
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&shown.key))));
-        // A resumed session would keep a certificate that is no longer trusted.
+        // A resumed session would keep a certificate that is no longer trusted, or is revoked.
         (config.session_storage, config.send_tls13_tickets) =
             (Arc::new(NoServerSessionStorage {}), 0);
         if matches!(self.port, Port::Client | Port::Peer) {
@@ -135,8 +141,12 @@ impl Acceptor {
     }
 
     /// Only the cluster's own CAs can make a node, whatever names another CA has signed.
-    fn peer(&self, set: &KeySet, chain: &[CertificateDer<'static>]) -> TlsPeer {
-        let certificate = chain.first().and_then(|der| Certificate::read(der)).unwrap_or_default();
+    fn peer(
+        &self,
+        set: &KeySet,
+        certificate: &Certificate,
+        chain: &[CertificateDer<'static>],
+    ) -> TlsPeer {
         let nodes = certificate.nodes_of(&set.cluster);
         if !nodes.is_empty() && verify(set.of_nodes.as_ref(), chain).is_ok() {
             return TlsPeer::nodes(nodes);

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use waymark_node_base::mutants;
 use waymark_node_config::CertificateName;
 use waymark_proto::ids::NodeId;
-use waymark_proto::tls::CertificateFlaw;
+use waymark_proto::tls::{CertificateFlaw, CertificateId};
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate, X509Name, X509Version};
 use x509_parser::public_key::PublicKey;
 
@@ -26,6 +26,8 @@ pub fn node_name(cluster: &str, node: NodeId) -> String {
 /// What a certificate says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Certificate {
+    /// The id by which it is revoked.
+    pub id: CertificateId,
     /// The subject as RFC 2253 and Kafka write it.
     pub subject: String,
     /// The issuer, in the same form.
@@ -108,7 +110,10 @@ impl Certificate {
         }
         let common_name =
             parsed.subject().iter_common_name().last().and_then(|it| it.as_str().ok());
+        let is_whole = mutants::planted!("id-covers-signature");
+        let signed = if is_whole { der } else { parsed.tbs_certificate.as_ref() };
         Some(Self {
+            id: CertificateId::of_signed_part(signed),
             subject: distinguished(parsed.subject()),
             issuer: distinguished(parsed.issuer()),
             common_name: common_name.map(str::to_owned),

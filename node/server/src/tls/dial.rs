@@ -4,11 +4,12 @@ use std::io;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
+use rustls::CertificateError;
 use waymark_node_base::mutants;
 use waymark_node_config::TlsUse;
 use waymark_proto::ids::NodeId;
-use waymark_proto::tls::{TlsError, connect};
-use waymark_proto::transport::{BoxedIo, Connecting, Dial};
+use waymark_proto::tls::{CertificateId, TlsError, connect};
+use waymark_proto::transport::{BoxedIo, Connecting, Dial, TlsPeer};
 
 use super::Tls;
 use super::certificate::{Certificate, node_name};
@@ -31,6 +32,10 @@ impl Dial for PeerDial {
 
     fn only_to(&self, node: NodeId) -> Option<Arc<dyn Dial>> {
         Some(Arc::new(Self { node: Some(node), ..self.clone() }))
+    }
+
+    fn certificate(&self) -> Option<CertificateId> {
+        Some(self.tls.sets.borrow().own.certificate.id)
     }
 }
 
@@ -73,6 +78,12 @@ impl PeerDial {
             let why = "the node's certificate has only a wildcard: it must name the node exactly";
             return Err(TlsError::new(why).into());
         }
-        Ok(BoxedIo::new(WhileTrusted::new(stream, chain, true, sets), remote))
+        let (id, revoked) = (certificate.id, &self.tls.revoked);
+        if revoked.contains(id) {
+            let error = CertificateError::Revoked.into();
+            return Err(TlsError::of("the node's certificate", &error).into());
+        }
+        let stream = revoked.until_revoked(id, WhileTrusted::new(stream, chain, true, sets));
+        Ok(BoxedIo::new(stream, remote).with_tls(TlsPeer::default().with_certificate(id)))
     }
 }

@@ -9,16 +9,21 @@
 //! | `seed_verifier` | the check of a seed, whose id the caller does not know |
 //! | `trusted` | the end of a connection whose certificate is no longer trusted |
 //! | `removal` | the certificate of a removed node |
+//! | `revocation` | revoked certificates |
+//! | `cut_stream` | the end of a connection in both cases |
 
 mod accept;
 mod certificate;
+mod cut_stream;
 mod dial;
 mod key_set;
 mod removal;
+mod revocation;
 mod seed_verifier;
 mod trusted;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -28,7 +33,7 @@ use waymark_node_config::{CertificateName, Config, TlsSection, TlsUse};
 use waymark_node_consensus::env::Env;
 use waymark_node_consensus::{Consensus, Directory, Note};
 use waymark_proto::ids::NodeId;
-use waymark_proto::tls::TlsError;
+use waymark_proto::tls::{CertificateId, TlsError};
 use waymark_proto::transport::Accept;
 
 use self::accept::Acceptor;
@@ -36,9 +41,12 @@ pub(crate) use self::accept::Port;
 pub use self::certificate::{Certificate, node_name};
 use self::dial::PeerDial;
 use self::key_set::KeySet;
+use self::revocation::RevokedIds;
 
 /// Steps of clients' handshakes that run before other tasks have their turn, about 1 ms each.
 const HANDSHAKE_TURNS: usize = 4;
+/// The most certificates whose first use is logged. Further ones let the node forget these.
+const MOST_LOGGED: usize = 100_000;
 
 /// The certificates of one node.
 #[derive(Debug)]
@@ -55,6 +63,9 @@ pub(crate) struct Tls {
     dial_failures: Mutex<BTreeMap<NodeId, TlsError>>,
     /// Has a permit for each of [`HANDSHAKE_TURNS`].
     turns: tokio::sync::Semaphore,
+    pub(crate) revoked: RevokedIds,
+    /// The certificates whose first use is in the log.
+    logged: Mutex<BTreeSet<CertificateId>>,
 }
 
 /// Checks the files in a directory as the node would at its start.
@@ -76,7 +87,8 @@ impl Tls {
             return Ok(None);
         }
         let first = Arc::new(read(&settings, node, env).await?);
-        tracing::info!(folder = settings.dir, "the node has read its certificates");
+        let id = first.own.certificate.id;
+        tracing::info!(folder = settings.dir, %id, "the node has read its certificates");
         let tls = Arc::new(Self {
             node,
             settings,
@@ -86,6 +98,8 @@ impl Tls {
             reload_failure: Mutex::default(),
             dial_failures: Mutex::default(),
             turns: tokio::sync::Semaphore::new(HANDSHAKE_TURNS),
+            revoked: RevokedIds::default(),
+            logged: Mutex::default(),
         });
         if config.tls.peer != TlsUse::Off {
             let plain = Arc::clone(&env.dial);
@@ -135,11 +149,27 @@ impl Tls {
         }
         if !set.is_same(&self.sets.borrow()) {
             let (own, cas) = (&set.own.certificate, set.cas.len());
-            let (issuer, until) = (&own.issuer, own.end());
-            tracing::info!(target: "audit", issuer, until, cas, "the node uses new certificates");
+            let (id, issuer, until) = (own.id, &own.issuer, own.end());
+            tracing::info!(target: "audit", %id, issuer, until, cas, "the node uses new certificates");
             self.sets.send_replace(Arc::new(set));
         }
         Ok(())
+    }
+
+    /// Logs the id of a certificate once, so that it can be revoked without its file.
+    fn log_first_use(&self, certificate: &Certificate, from: Option<SocketAddr>) {
+        let is_new = {
+            let mut logged = self.logged.lock();
+            if logged.len() >= MOST_LOGGED {
+                logged.clear();
+            }
+            logged.insert(certificate.id)
+        };
+        if is_new {
+            let Certificate { id, subject, .. } = certificate;
+            let (until, address) = (certificate.end(), from.map(tracing::field::display));
+            tracing::info!(%id, subject, until, address, "a certificate is used for the first time");
+        }
     }
 
     fn note_dial(&self, node: Option<NodeId>, failure: Option<&TlsError>) {
@@ -195,6 +225,10 @@ impl Tls {
             notes.push(note(&format!("connection to node {peer}"), why.message().to_owned()));
         }
         let set = Arc::clone(&self.sets.borrow());
+        if self.revoked.contains(set.own.certificate.id) {
+            let what = "it is revoked, so the other nodes refuse this one. Run `waymark cert node`";
+            notes.push(note("certificate", what.to_owned()));
+        }
         if set.cas.len() > 1 {
             let trusted: Vec<&str> = set.cas.iter().map(|ca| ca.subject.as_str()).collect();
             let (trusted, issuer) = (trusted.join(" and "), &set.own.certificate.issuer);

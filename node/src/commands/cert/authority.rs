@@ -17,6 +17,7 @@ use waymark_proto::ids::NodeId;
 use waymark_proto::secret::random_bytes;
 
 use super::files::{self, CA, CERTIFICATE, KEY, Readers};
+use super::issue_log;
 use crate::commands::CommandFailure;
 
 const CA_KEY: &str = "ca.key";
@@ -199,6 +200,12 @@ impl Authority {
             Issuer::from_ca_cert_der(&self.cas[0].1[..].into(), &self.key).map_err(failed)?;
         let key = KeyPair::generate().map_err(failed)?;
         let signed = parameters.signed_by(&key, &issuer).map_err(failed)?;
+        let certificate = Certificate::read(signed.der()).unwrap_or_default();
+        // An earlier release may have issued the one that is overwritten.
+        let replaced = files::certificates(&folder.join(CERTIFICATE)).unwrap_or_default();
+        for logged in replaced.first().map(|(first, _)| first).into_iter().chain([&certificate]) {
+            issue_log::add(&self.folder, logged)?;
+        }
         self.write_bundle(&folder)?;
         files::write(&folder.join(KEY), &key.serialize_pem(), Readers::Owner)?;
         files::write(&folder.join(CERTIFICATE), &signed.pem(), Readers::Everybody)?;
@@ -209,7 +216,7 @@ impl Authority {
                 Readers::Owner,
             )?;
         }
-        Ok(Issued { folder, certificate: Certificate::read(signed.der()).unwrap_or_default() })
+        Ok(Issued { folder, certificate })
     }
 
     pub(super) fn is_of_older_ca(&self, holder: &Issued) -> bool {

@@ -1,9 +1,11 @@
-//! `waymark cert`: keeps a cluster's CA and certificates in one folder. Never calls a node:
+//! `waymark cert`: keeps a cluster's CA and certificates in one folder. Only `revoke` calls a node:
 //! operators hand the files out, and nodes and clients read them again by themselves.
 
 mod authority;
 mod files;
 mod init;
+mod issue_log;
+pub(super) mod revoke;
 mod settings;
 mod show;
 
@@ -33,6 +35,14 @@ pub(crate) struct CaFolder {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertCommand {
+    #[command(flatten)]
+    Folder(FolderCommand),
+    #[command(flatten)]
+    Revocation(revoke::RevocationCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum FolderCommand {
     /// Make a CA, and certificates for all nodes and for the user admin.
     ///
     /// The CA lasts ten years, and a certificate one. A second run makes what is missing, and
@@ -122,20 +132,20 @@ const HAND_OUT: &str =
 const HAND_OUT_RENEWED: &str = "Copy each folder's .crt, .key and .pem files to its holder, whose \
     settings stay as they are. Nodes and Rust clients take them within 10 s.";
 
-pub(super) fn run(command: CertCommand) -> Result<(), CommandFailure> {
+pub(super) fn run(command: FolderCommand) -> Result<(), CommandFailure> {
     let mut notes = Vec::new();
     let (ca, issued, next) = match command {
-        CertCommand::Show { path, output } => return show(&path, output),
-        CertCommand::Init { ca, config, host, secure_metrics } => {
+        FolderCommand::Show { path, output } => return show(&path, output),
+        FolderCommand::Init { ca, config, host, secure_metrics } => {
             let outcome = init::run(&ca.folder, &config, &host, secure_metrics)?;
             notes = outcome.notes;
             (ca, outcome.issued, outcome.next)
         }
-        CertCommand::Node { ca, nodes, host } => {
+        FolderCommand::Node { ca, nodes, host } => {
             let issued = Authority::open(&ca.folder)?.issue_to_nodes(&nodes, &host)?;
             (ca, vec![issued], HAND_OUT.to_owned())
         }
-        CertCommand::User { ca, name } => {
+        FolderCommand::User { ca, name } => {
             let authority = Authority::open(&ca.folder)?;
             let issued = authority.issue_to_user(&name)?;
             let of_admin =
@@ -146,18 +156,18 @@ pub(super) fn run(command: CertCommand) -> Result<(), CommandFailure> {
             let allow = SuggestedCommand::new("acl allow").operand(name);
             (ca, vec![issued], format!("Give the user its rights with `{allow}`."))
         }
-        CertCommand::Renew { ca, all } => {
+        FolderCommand::Renew { ca, all } => {
             let authority = Authority::open(&ca.folder)?;
             let issued = authority.renew(|holder| all || authority.is_of_older_ca(holder))?;
             let next = if issued.is_empty() { "No certificate is due." } else { HAND_OUT_RENEWED };
             (ca, issued, next.to_owned())
         }
-        CertCommand::Rotate { ca, retire: false } => {
+        FolderCommand::Rotate { ca, retire: false } => {
             Authority::open(&ca.folder)?.rotate()?;
             let next = "ca.crt now has a new CA too. Copy it to every node and client, then run `waymark cert renew`.";
             (ca, Vec::new(), next.to_owned())
         }
-        CertCommand::Rotate { ca, retire: true } => {
+        FolderCommand::Rotate { ca, retire: true } => {
             Authority::open(&ca.folder)?.retire()?;
             (
                 ca,

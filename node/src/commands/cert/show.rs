@@ -34,6 +34,7 @@ impl Described {
         json!({
             "file": self.file, "kind": self.kind(), "subject": it.subject, "issuer": it.issuer, "hosts": it.hosts,
             "expires": it.end(), "due": it.is_due(SystemClock.now_ms()), "problem": self.problem,
+            "id": it.id.to_string(),
         })
     }
 
@@ -45,6 +46,7 @@ impl Described {
             ("issuer", if it.is_ca { String::new() } else { it.issuer.clone() }),
             ("hosts", it.hosts.join(", ")),
             ("expires", format!("{}{due}", it.end())),
+            ("id", if it.is_ca { String::new() } else { it.id.to_string() }),
             ("PROBLEM", self.problem.clone().unwrap_or_default()),
         ];
         let lines = lines.into_iter().filter(|(_, text)| !text.is_empty());
