@@ -10,6 +10,7 @@ import { html } from './html.js';
 import { Login } from './pages/login.js';
 import { freshness, usePoll } from './poll.js';
 import { href, route, useRoute } from './router.js';
+import { finishSignOn } from './sign-on.js';
 import { closeDialog, openDialog, site, updateSite, useSite } from './site.js';
 
 /** @type {[string, string, string][]} The page, its name and its icon. */
@@ -22,6 +23,7 @@ const SIDEBAR = [
   ['mirrors', 'Mirrors', 'M9 2v14M6 5l-4 4 4 4zM12 5l4 4-4 4z'],
   ['nodes', 'Nodes', 'M3 3h12v5H3zM3 10h12v5H3zM6 5.500h0M6 12.500h0'],
   ['access', 'Users and ACLs', 'M4 8h10v7H4zM6 8V6a3 3 0 0 1 6 0v2'],
+  ['audit', 'Audit', 'M4 2h10v14H4zM7 6h4M7 9h4M7 12h2'],
 ];
 
 /** @type {Record<string, [string, () => Promise<{ default: import('preact').FunctionComponent<any> }>]>} With its entry in the sidebar. */
@@ -37,6 +39,7 @@ const PAGES = {
   mirrors: ['mirrors', () => import('./pages/mirrors.js')],
   nodes: ['nodes', () => import('./pages/nodes.js')],
   access: ['access', () => import('./pages/access.js')],
+  audit: ['audit', () => import('./pages/audit.js')],
 };
 
 const openFinder = () => openDialog(html`<${Finder} pages=${SIDEBAR} />`);
@@ -140,7 +143,7 @@ if (Object.hasOwn(PAGES, route().page)) PAGES[route().page][1]().catch(() => nul
 
 const root = document.body.appendChild(document.createElement('div'));
 root.className = 'app';
-takeToken().then(readInfo).then(
+takeToken().then(finishSignOn).then(readInfo).then(
   () => render(html`<${App} />`, root),
   (error) => render(html`<main><h1>Waymark</h1><${Pending} error=${asApiError(error)} /></main>`, root),
 );

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use waymark_client::{Acl, AclOperation, AclResource};
+use waymark_client::{AUDIT_TOPIC, Acl, AclOperation, AclResource};
 use waymark_node_base::mutants;
 use waymark_proto::suggested_command::SuggestedCommand;
 
@@ -29,7 +29,7 @@ pub struct AclPlan {
     #[serde(serialize_with = "as_texts")]
     pub missing: Vec<Acl>,
     /// The allowances here that the source does not have, apart from those of the caller and of the
-    /// spared users, and those on the cluster.
+    /// spared users, and those on the cluster and its audit topic.
     #[serde(serialize_with = "as_texts")]
     pub revoked: Vec<Acl>,
     /// A sentence for each ACL that does not carry over as it is.
@@ -86,6 +86,8 @@ impl AclPlan {
             format!("it holds only for host {host:?}, and ACLs here know no hosts")
         } else if acl.resource == AclResource::Cluster {
             "a right to the cluster may open every record here. Grant it by hand".to_owned()
+        } else if is_for_audit_topic(&acl) {
+            "each cluster has its own audit topic. Grant it by hand".to_owned()
         } else if acl.principal == "User:ANONYMOUS" {
             "a denial for User:* does not cover anonymous callers here. Grant it by hand".to_owned()
         } else if let Some(denial) = lost.iter().find(|denial| overlap(given, denial)) {
@@ -140,6 +142,10 @@ fn is_starred(acl: &Acl) -> bool {
     name.contains('*') && (acl.is_prefixed || name != "*")
 }
 
+fn is_for_audit_topic(acl: &Acl) -> bool {
+    !acl.is_prefixed && matches!(&acl.resource, AclResource::Topic(name) if name == AUDIT_TOPIC)
+}
+
 fn as_it_is(given: &SourceAcl) -> Option<Acl> {
     let name = given.name.clone();
     let resource = match given.resource_type {
@@ -188,7 +194,7 @@ fn compare(theirs: &[SourceAcl], here: Destination) -> AclPlan {
     let is_revoked = |acl: &Acl| {
         let is_local =
             acl.denies || acl.resource == AclResource::Cluster || spared.contains(&acl.principal);
-        !is_local && !kept.contains(&AclPlan::text_of(acl))
+        !is_local && !is_for_audit_topic(acl) && !kept.contains(&AclPlan::text_of(acl))
     };
     plan.revoked = ours.into_iter().filter(is_revoked).collect();
     plan
@@ -293,6 +299,15 @@ mod tests {
         let here = Destination { local_topics: vec!["taken".to_owned()], ..Destination::default() };
         let plan = compare(&[&allowed[..], &[of_role]].concat(), here);
         assert_eq!(texts(&plan.missing), [r#"allow "User:app" to read topic "orders""#]);
+    }
+
+    #[test]
+    fn the_readers_of_each_clusters_audit_topic_stay_its_own() {
+        let ours =
+            Acl::allow("User:siem", AclOperation::Read, AclResource::Topic(AUDIT_TOPIC.into()));
+        let here = Destination { acls: vec![ours], ..Destination::default() };
+        let plan = compare(&[reading(ALLOW, TOPIC, AUDIT_TOPIC, "*")], here);
+        assert_eq!((plan.missing.len(), plan.revoked.len(), plan.notes.len()), (0, 0, 1));
     }
 
     #[test]

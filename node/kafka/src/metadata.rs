@@ -10,7 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant};
 use waymark_node_base::mutants;
-use waymark_node_broker::access::Resource;
+use waymark_node_broker::access::{AUDIT_TOPIC, Resource, is_audit_topic_id};
 use waymark_node_broker::admin::{ConfigOperation, NewTopic, PartitionLocation, Topic};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicId};
@@ -248,7 +248,8 @@ impl KafkaService {
                 Some(name) if INTERNAL_TOPICS.contains(&name) => {
                     Err(self.refuse_internal_topic(name, creates))
                 }
-                Some(name) if creates && id.is_none() => {
+                // A collector that starts too early must not take the name.
+                Some(name) if creates && id.is_none() && name != AUDIT_TOPIC => {
                     self.auto_create(name).await.map_err(|failure| not_created(&failure))
                 }
                 Some(_) => Err(code_of(&failure, Family::Metadata)),
@@ -313,6 +314,7 @@ fn without_partitions(topic: &Topic) -> MetadataResponseTopic {
     MetadataResponseTopic::default()
         .with_name(Some(TopicName(StrBytes::from_string(topic.name.clone()))))
         .with_topic_id(to_uuid(topic.id))
+        .with_is_internal(is_audit_topic_id(topic.id))
 }
 
 /// Clients ask again for a topic without a leader, and Metadata has no code for a timeout.

@@ -1,9 +1,10 @@
 //! Writes changes, failed logins and denials to the log target `audit`, and counts the last two.
 //! It writes every change. Of refusals it merges the repeats, and counts what a flood drops.
+//! The audit topic gets the same, except for the changes that it copies from the history.
 
 use std::collections::VecDeque;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
-use std::net::SocketAddr;
+use std::hash::Hash;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -11,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use waymark_node_base::metrics::Counter;
 use waymark_proto::failure::{Failure, RetryClass};
 
+use super::audit_topic::{AuditTasks, fingerprint};
 use super::caller::Caller;
 use super::recent_refusals::RecentRefusals;
 
@@ -26,6 +28,8 @@ const MOST_BEGUN: usize = 1_024;
 pub struct AccessStats {
     /// Wrong passwords and tokens.
     pub failed_logins: Counter,
+    /// Logins and gRPC calls with a password that has been replaced.
+    pub old_password_logins: Counter,
     /// Checks that the ACLs have denied, or would have with `auth.mode` enforce.
     pub denials: Counter,
     /// Requests after which a caller had to pause.
@@ -35,13 +39,20 @@ pub struct AccessStats {
 #[derive(Debug, Default)]
 pub(super) struct AuditLog {
     pub(super) stats: AccessStats,
+    pub(super) topic: AuditTasks,
     refusals: Mutex<RecentRefusals>,
     /// The fingerprints of the newest changes that have outlasted a call, oldest first.
     begun: Mutex<VecDeque<u64>>,
 }
 
-fn fingerprint(value: impl Hash) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+tokio::task_local! {
+    static BROWSER: Option<IpAddr>;
+}
+
+/// Checks a credential that a console has got from this browser, which the record of a failure then
+/// names.
+pub async fn for_browser<T>(browser: Option<IpAddr>, check: impl Future<Output = T>) -> T {
+    BROWSER.scope(browser, check).await
 }
 
 fn host_of(address: Option<SocketAddr>) -> String {
@@ -49,10 +60,15 @@ fn host_of(address: Option<SocketAddr>) -> String {
 }
 
 impl AuditLog {
-    pub(super) fn changed(caller: &Caller, change: &str) {
+    fn changed(caller: &Caller, change: &str) {
         let (principal, address) = (&*caller.login.principal, caller.address_text());
         let client_id = &caller.client_id;
         tracing::info!(target: "audit", principal, client_id, address, change, "a change was made");
+    }
+
+    pub(super) fn changed_outside_history(&self, caller: &Caller, change: &str) {
+        Self::changed(caller, change);
+        self.topic.recorder.change(caller, change, "made");
     }
 
     /// Logs a change that goes on after its call. The repeats of that call have one `identity`.
@@ -71,11 +87,14 @@ impl AuditLog {
         }
         let client_id = &caller.client_id;
         tracing::info!(target: "audit", principal, client_id, address, change, "a change has begun");
+        self.topic.recorder.change(caller, change, "begun");
     }
 
     /// `user` is given only if it exists: people type passwords into the wrong field.
     pub(super) fn login_failed(&self, from: Option<SocketAddr>, user: Option<&str>, why: &str) {
         self.stats.failed_logins.one();
+        let browser = BROWSER.try_with(|browser| *browser).ok().flatten();
+        self.topic.recorder.failed_login((from, browser), user, why);
         let is_new = self.refusals.lock().admit(&host_of(from), fingerprint((user, why)));
         if is_new {
             let address = from.map(|from| from.to_string());
@@ -90,6 +109,7 @@ impl AuditLog {
             true => host_of(caller.address),
             false => caller.login.principal.to_string(),
         };
+        self.topic.recorder.refusal((caller, &source), why, is_enforced);
         if !self.refusals.lock().admit(&source, fingerprint((caller.ip(), name, why))) {
             return;
         }
@@ -140,17 +160,38 @@ pub(super) struct ChangeInFlight<'a> {
     caller: &'a Caller,
     /// The description, in parts that each fit a line. Empty once the outcome is known.
     lines: &'a [&'a str],
+    /// Where the change goes besides, if the audit topic cannot copy it from the history.
+    outside_history: Option<&'a AuditLog>,
 }
 
 impl<'a> ChangeInFlight<'a> {
     pub(super) fn new(caller: &'a Caller, lines: &'a [&'a str]) -> Self {
-        Self { caller, lines }
+        Self { caller, lines, outside_history: None }
+    }
+
+    pub(super) fn outside_history(
+        log: &'a AuditLog,
+        caller: &'a Caller,
+        lines: &'a [&'a str],
+    ) -> Self {
+        Self { caller, lines, outside_history: Some(log) }
+    }
+
+    fn record(&self, outcome: &str) {
+        if let Some(log) = self.outside_history {
+            self.lines
+                .iter()
+                .for_each(|line| log.topic.recorder.change(self.caller, line, outcome));
+        }
     }
 
     /// Logs the change, unless it has certainly failed.
     pub(super) fn end<T>(mut self, outcome: &Result<T, Failure>) {
         match outcome {
-            Ok(_) => self.lines.iter().for_each(|line| AuditLog::changed(self.caller, line)),
+            Ok(_) => {
+                self.lines.iter().for_each(|line| AuditLog::changed(self.caller, line));
+                self.record("made");
+            }
             Err(failure) if failure.code.retry() == RetryClass::UnknownOutcome => return,
             Err(_) => {}
         }
@@ -168,6 +209,7 @@ impl<'a> ChangeInFlight<'a> {
 
 impl Drop for ChangeInFlight<'_> {
     fn drop(&mut self) {
+        self.record("unknown");
         let (principal, client_id) = (&*self.caller.login.principal, &self.caller.client_id);
         for change in self.lines {
             let address = self.caller.address_text();

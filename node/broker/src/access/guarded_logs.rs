@@ -22,21 +22,24 @@ use crate::refusal::no_leader;
 #[async_trait]
 impl RecordLogs for Guard {
     fn append(&self, batch: Append) -> Result<Appending, Failure> {
+        let topic = batch.at.topic;
+        self.check_not_audit(topic)?;
         if !self.is_exempt {
-            let Some(name) = self.parts().admin.topic_name(batch.at.topic) else {
+            let Some(name) = self.parts().admin.topic_name(topic) else {
                 let admin = Arc::clone(&self.parts().admin);
                 let refused = async move {
-                    admin.topic(&NamedTopic { name: None, id: Some(batch.at.topic) }).await?;
+                    admin.topic(&NamedTopic { name: None, id: Some(topic) }).await?;
                     Err(no_leader("this node has only just heard of the topic"))
                 };
                 return Ok(refused.boxed());
             };
             self.check_hiding(Write, &name)?;
         }
-        let Some(share) = self.take_share(batch.batch.len())? else {
-            return self.parts().logs.append(batch);
-        };
-        Ok(self.parts().logs.append(batch)?.inspect(move |_| drop(share)).boxed())
+        let share = self.take_share(batch.batch.len())?;
+        let appending = self.parts().logs.append(batch)?;
+        self.note_use(Write, topic);
+        let Some(share) = share else { return Ok(appending) };
+        Ok(appending.inspect(move |_| drop(share)).boxed())
     }
 
     async fn until_room(&self, bytes: usize) {
@@ -51,10 +54,11 @@ impl RecordLogs for Guard {
     }
 
     async fn read(&self, at: ReadAt) -> Result<Batches, Failure> {
+        let topic = at.at.topic;
         if !mutants::planted!("read-unchecked") {
-            self.check_id(Read, at.at.topic).await?;
+            self.check_id(Read, topic).await?;
         }
-        self.parts().logs.read(at).await
+        self.parts().logs.read(at).await.inspect(|_| self.note_use(Read, topic))
     }
 
     fn changed(&self, at: TopicPartition, seen: Watermarks) -> BoxFuture<'static, ()> {
@@ -63,9 +67,9 @@ impl RecordLogs for Guard {
 
     async fn new_producer_id(&self, deadline: Instant) -> Result<i64, Failure> {
         if !self.is_exempt {
-            let principal = &self.caller.login.principal;
-            let writes =
-                self.control.read(|it| it.acls.allow_any(principal, Write, ResourceType::Topic));
+            let writes = self.control.read(|state| {
+                state.allow_any(self.caller.login.principals(), Write, ResourceType::Topic)
+            });
             if writes != Ok(true) {
                 self.check(IdempotentWrite, Resource::CLUSTER).map_err(|mut denial| {
                     denial.message.push_str("; the right to write any topic includes it");

@@ -2,6 +2,7 @@
 //! than a producer does.
 
 use async_trait::async_trait;
+use futures::TryFutureExt as _;
 use tokio::time::Instant;
 use waymark_node_state::mirror::{Import, ImportOffsets, MirrorChange, TopicMirror};
 use waymark_proto::failure::Failure;
@@ -78,16 +79,18 @@ impl MirrorAdmin for Guard {
 
     async fn import_batches(&self, import: Import, deadline: Instant) -> Result<(), Failure> {
         let at = import.at;
+        self.check_not_audit(at.topic)?;
         for operation in [Write, Delete, Alter] {
             self.check_id(operation, at.topic).await?;
         }
         let _share = self.take_share(import.batches.iter().map(|batch| batch.len()).sum())?;
         let skipped_from = import.skips.then_some(import.expected_end);
         let importing = self.parts().admin.import_batches(import, deadline);
+        let importing = importing.inspect_ok(|()| self.note_use(Write, at.topic));
         let Some(from) = skipped_from else { return importing.await };
         let (topic, partition) = (self.name_of(at.topic), at.partition.0);
         let what = format!("skip records of the mirror {topic}/{partition} from offset {from} on");
-        self.logging(&what, importing).await
+        self.auditing(&what, importing).await
     }
 
     async fn confirm_verified(

@@ -47,7 +47,7 @@ impl Guard {
                 self.check(Read, Resource::topic(name))?;
             }
         }
-        self.shares(None)?.heartbeat(heartbeat, deadline).await
+        self.shares(None)?.heartbeat(heartbeat, self.caller.login.roles().clone(), deadline).await
     }
 
     /// Locks and reads records. It returns once a partition has records or a failure. A partition
@@ -71,6 +71,9 @@ impl Guard {
         // A right may end while the fetch waits.
         let mut limit = || if self.may_read_all(&group, &topics) { byte_limit() } else { 0 };
         let mut fetched = self.shares(None)?.fetch(fetch, &mut limit).await?;
+        for (at, _) in fetched.iter().filter(|(_, shares)| shares.is_ok()) {
+            self.note_use(Read, at.topic);
+        }
         fetched.append(&mut denied);
         Ok(fetched)
     }
@@ -124,7 +127,7 @@ impl Guard {
         if operation.validate_only {
             return redrive.await;
         }
-        self.logging(&format!("redrive records of group {group:?}"), redrive).await
+        self.auditing(&format!("redrive records of group {group:?}"), redrive).await
     }
 
     /// Sets start offsets as Kafka does: the share group must be empty, and is created if needed.
@@ -141,7 +144,7 @@ impl Guard {
         }
         let shares = self.shares(None)?;
         let altered = shares.alter_offsets(group, offsets, actor, deadline);
-        self.logging(&format!("move offsets of group {group:?}"), altered).await
+        self.auditing(&format!("move offsets of group {group:?}"), altered).await
     }
 
     /// Deletes the start offsets of an empty share group. Returns the topics that had any.
@@ -158,7 +161,7 @@ impl Guard {
         }
         let shares = self.shares(None)?;
         let deleted = shares.delete_offsets(group, topics, actor, deadline);
-        self.logging(&format!("delete offsets of group {group:?}"), deleted).await
+        self.auditing(&format!("delete offsets of group {group:?}"), deleted).await
     }
 
     /// Returns the newest settings of a group, which need not exist. Any node answers.

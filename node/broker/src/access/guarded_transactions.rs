@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use waymark_node_state::command::CommitOffsets;
 use waymark_node_state::transactions::{ProducerIdAndEpoch, TransactionalWrite};
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::TopicPartition;
+use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::Operation::{Describe, Read, Write};
 use super::{Guard, Resource};
@@ -19,6 +19,11 @@ use crate::admin::{
 impl Guard {
     fn check_writer(&self, id: &str) -> Result<(), Failure> {
         self.check(Write, Resource::transactional_id(id))
+    }
+
+    async fn check_write(&self, topic: TopicId) -> Result<(), Failure> {
+        self.check_not_audit(topic)?;
+        self.check_id(Write, topic).await
     }
 
     async fn check_commit(&self, commit: &CommitOffsets) -> Result<(), Failure> {
@@ -69,7 +74,7 @@ impl TransactionAdmin for Guard {
         self.check_writer(&producer.id)?;
         group.map_or(Ok(()), |group| self.check(Read, Resource::group(group)))?;
         for at in partitions {
-            self.check_id(Write, at.topic).await?;
+            self.check_write(at.topic).await?;
         }
         self.parts().admin.add_to_transaction(producer, partitions, group, deadline).await
     }
@@ -95,7 +100,7 @@ impl TransactionAdmin for Guard {
         }
         let (mut checks, mut allowed) = (Vec::new(), Vec::new());
         for at in partitions {
-            let check = self.check_id(Write, at.topic).await;
+            let check = self.check_write(at.topic).await;
             allowed.extend(check.is_ok().then_some(*at));
             checks.push(check);
         }
@@ -125,13 +130,14 @@ impl TransactionAdmin for Guard {
     ) -> Result<AtomicOutcome, Failure> {
         self.check_writer(&request.producer.id)?;
         for (at, _) in &request.batches {
-            self.check_id(Write, at.topic).await?;
+            self.check_write(at.topic).await?;
         }
         if let Some(commit) = &request.offsets {
             self.check_commit(commit).await?;
         }
         let bytes = request.batches.iter().map(|(_, batch)| batch.len()).sum();
         let _share = self.take_share(bytes)?;
+        request.batches.iter().for_each(|(at, _)| self.note_use(Write, at.topic));
         self.parts().admin.write_atomically(request, deadline).await
     }
 
@@ -166,6 +172,6 @@ impl TransactionAdmin for Guard {
         // Whoever may take the id can abort its transaction by that anyway.
         self.check_writer(id)?;
         let aborted = self.parts().admin.abort_transaction(id, number, deadline);
-        self.logging(&format!("abort the transaction of {id:?}"), aborted).await
+        self.auditing(&format!("abort the transaction of {id:?}"), aborted).await
     }
 }

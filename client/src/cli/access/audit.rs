@@ -1,0 +1,116 @@
+//! `audit`: enables and disables the audit topic, and shows its state and its records.
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use super::changed::report;
+use crate::admin::words::rfc3339;
+use crate::admin::{AUDIT_TOPIC, Admin, AuditEntry, AuditSearch, AuditStatus};
+use crate::cli::exit::{EXIT_CODES, Exit, Failure};
+use crate::cli::moment::{MOMENTS, Moment};
+use crate::cli::output::{Output, rendered, table};
+use crate::error::ErrorCode;
+
+const TYPES: [&str; 9] =
+    ["change", "login", "failed_login", "refusal", "read", "write", "gap", "start", "stop"];
+
+#[derive(Debug, Clone, Subcommand)]
+pub(in crate::cli) enum AuditCommand {
+    /// Record changes, logins, refusals, and first reads and writes in the topic `__audit`
+    #[command(after_help = EXIT_CODES)]
+    Enable,
+    /// Stop recording. The topic and its records stay
+    #[command(after_help = EXIT_CODES)]
+    Disable,
+    /// Show whether the audit topic is enabled
+    #[command(after_help = EXIT_CODES)]
+    Status,
+    /// Show the newest records, oldest first
+    Show(ShowArguments),
+}
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = EXIT_CODES)]
+pub(in crate::cli) struct ShowArguments {
+    /// The most records
+    #[arg(long, value_name = "N", default_value_t = 100)]
+    limit: usize,
+    /// Only records of these types
+    #[arg(long = "type", value_name = "TYPE", value_delimiter = ',', value_parser = TYPES)]
+    types: Vec<String>,
+    /// Only records that contain this text, such as a user, a topic or an address
+    #[arg(long, value_name = "TEXT")]
+    contains: Option<String>,
+    #[arg(long, value_name = "TIME", help = format!("Only records from this time on: {MOMENTS}"))]
+    since: Option<Moment>,
+}
+
+pub(super) async fn run(
+    command: AuditCommand,
+    admin: &Admin,
+    out: &mut Output,
+) -> Result<Exit, Failure> {
+    match command {
+        AuditCommand::Enable => {
+            let text = "enabled the audit topic __audit; `waymark audit show` prints its records";
+            report(out, &admin.enable_audit().await?, json!({ "enabled": true }), text)
+        }
+        AuditCommand::Disable => {
+            let text = "disabled the audit topic; its records stay";
+            report(out, &admin.disable_audit().await?, json!({ "enabled": false }), text)
+        }
+        AuditCommand::Status => {
+            out.either(&admin.audit_status().await?, status_text)?;
+            Ok(Exit::Done)
+        }
+        AuditCommand::Show(arguments) => show(arguments, admin, out).await,
+    }
+}
+
+fn status_text(status: &AuditStatus) -> String {
+    let state = match (status.enabled, status.has_topic) {
+        (true, _) => "enabled",
+        (false, true) => "disabled; the topic __audit keeps its records",
+        (false, false) => "disabled; `waymark audit enable` creates the topic __audit",
+    };
+    match status.uncopied_changes {
+        0 => state.to_owned(),
+        count => format!("{state}\nchanges that are not copied yet: {count}"),
+    }
+}
+
+async fn show(arguments: ShowArguments, admin: &Admin, out: &mut Output) -> Result<Exit, Failure> {
+    let ShowArguments { limit, types, contains, since } = arguments;
+    let since_ms = since.map(|since| since.unix_ms(admin.now_ms()));
+    let search =
+        AuditSearch { limit, types, text: contains.unwrap_or_default(), since_ms, depth: None };
+    let found = match admin.search_audit(&search, |value| Some(value.clone())).await {
+        Err(error) if error.is(ErrorCode::TopicNotFound) => {
+            print_note!("The cluster has no audit topic: run `waymark audit enable`.");
+            return Err(error.into());
+        }
+        found => found?,
+    };
+    let ordinary = || Failure::unusable(format!("{AUDIT_TOPIC} is an ordinary topic here"));
+    let found = found.ok_or_else(ordinary)?;
+    let records = Vec::from_iter(found.entries.iter().map(|entry| &entry.fields));
+    let all = json!({ "records": records, "has_more": found.has_more });
+    out.either(&all, |_| records_text(&found.entries))?;
+    Ok(Exit::Done)
+}
+
+fn records_text(entries: &[AuditEntry]) -> String {
+    let mut rows = table(["time", "type", "principal", "address", "count", "what"]);
+    for entry in entries {
+        let cells = [
+            rfc3339(entry.time_ms),
+            entry.text("type"),
+            entry.text("principal"),
+            entry.address(),
+            entry.text("count"),
+            entry.summary(),
+        ];
+        rows.add_row(cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell }));
+    }
+    if entries.is_empty() { "no record matches".to_owned() } else { rendered(&rows) }
+}

@@ -1,0 +1,147 @@
+//! The audit topic's access to the broker: its entries in the catalog, and appends at its leaders,
+//! wherever those are.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use waymark_node_state::access::{AUDIT_TOPIC, AuditRecord, AuditTopicChange, audit_topic_id};
+use waymark_node_state::catalog::TopicPhase;
+use waymark_node_state::command::{Produce, ProduceItem};
+use waymark_node_state::{
+    Catalog, CatalogCommand, Command, Feature, InactiveFeature, Receipt, Refusal, Reply,
+    SequenceRule,
+};
+use waymark_proto::batch::{self, Compression, PlainRecord, ProducerStamp};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, PartitionId, TopicPartition};
+
+use super::json::Fields;
+use crate::BrokerCore;
+use crate::admin::{ConfigOperation, NewTopic};
+use crate::disk_full::storage_full;
+use crate::refusal::{failure, not_open, unexpected, unproposed};
+use crate::topics::Creation;
+
+/// The timeout of one proposal of the background tasks.
+pub(super) const PROPOSAL_TIME: Duration = Duration::from_secs(5);
+/// A batch takes no further record beyond this size.
+pub(super) const BATCH_BYTES: usize = 128 << 10;
+
+/// The broker, as the audit topic needs it.
+#[derive(Debug, Clone)]
+pub struct AuditWriter(pub(in crate::access) Arc<BrokerCore>);
+
+/// What keeps a repeated append from storing its records twice.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Once {
+    AtOffset(i64),
+    AsProducer(ProducerStamp),
+}
+
+/// Returns the member that names a record's cluster.
+pub(super) fn origin(catalog: &Catalog) -> Fields {
+    Fields::default().with_text("cluster", catalog.cluster())
+}
+
+impl AuditWriter {
+    /// Returns whether entries may carry what only the audit topic needs.
+    pub(in crate::access) fn is_supported(&self) -> bool {
+        self.0.is_active(Feature::Teams)
+    }
+
+    /// Commits a change with its record. Returns the nodes that have not confirmed it.
+    pub(in crate::access) async fn change(
+        &self,
+        change: AuditTopicChange,
+        record: AuditRecord,
+        deadline: Instant,
+    ) -> Result<Vec<NodeId>, Failure> {
+        self.check_supported(deadline).await?;
+        let command = CatalogCommand::Audited(record, Box::new(CatalogCommand::AuditTopic(change)));
+        Box::pin(self.0.change_catalog(command, FailureCode::TopicExists, deadline)).await?;
+        if matches!(change, AuditTopicChange::Enable { .. }) {
+            let is_ready = |catalog: &Catalog| {
+                let topic = catalog.topic_named(AUDIT_TOPIC);
+                topic.is_none_or(|topic| topic.phase != TopicPhase::Creating).then_some(())
+            };
+            let unready = "the audit topic is enabled, but its partitions are not open yet";
+            let ready = self.0.catalog_shows(is_ready, deadline).await?;
+            ready.ok_or_else(|| failure(FailureCode::OutcomeUnknown, unready))?;
+        }
+        Ok(self.0.announce_catalog(deadline).await)
+    }
+
+    async fn check_supported(&self, deadline: Instant) -> Result<(), Failure> {
+        self.0.catalog_barrier(deadline).await?;
+        if self.is_supported() {
+            return Ok(());
+        }
+        Err(failure(FailureCode::Unsupported, InactiveFeature(Feature::Teams).to_string()))
+    }
+
+    /// Returns the change that enables the topic, once the pool of a new one exists.
+    pub(in crate::access) async fn plan_enabling(
+        &self,
+        deadline: Instant,
+    ) -> Result<AuditTopicChange, Failure> {
+        self.check_supported(deadline).await?;
+        let topic = audit_topic_id(self.0.env.random.next_u64());
+        let time_ms = self.0.env.clock.now_ms();
+        let present = |catalog: &Catalog| Some(catalog.topic_named(AUDIT_TOPIC)?.replication);
+        if let Some(replication) = self.0.catalog(present)? {
+            return Ok(AuditTopicChange::Enable { topic, replication, time_ms });
+        }
+        let (name, configs) = (AUDIT_TOPIC.to_owned(), Vec::new());
+        let new =
+            NewTopic { name, id: Some(topic), partitions: Some(2), replication: None, configs };
+        let operation = ConfigOperation { validate_only: false, deadline };
+        match Box::pin(self.0.plan_creation(new, operation)).await? {
+            Creation::Ready(_, CatalogCommand::CreateTopic { replication, .. }) => {
+                Ok(AuditTopicChange::Enable { topic, replication, time_ms })
+            }
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Appends one batch, and returns the partition's verdict.
+    pub(super) async fn append(
+        &self,
+        at: TopicPartition,
+        records: &[PlainRecord],
+        once: Option<Once>,
+    ) -> Result<Result<Receipt, Refusal>, Failure> {
+        let (shard, voters) = self
+            .0
+            .catalog(|catalog| {
+                let shard = catalog.shard(catalog.topic(at.topic)?.shard_of(at.partition)?)?;
+                Some((shard.shard, shard.replicas.iter().map(|replica| replica.node).collect()))
+            })?
+            .ok_or_else(not_open)?;
+        self.0.consensus.check_room_on(voters).map_err(|full| storage_full(&full))?;
+        let (expected_base_offset, producer) = match once {
+            Some(Once::AtOffset(offset)) => (Some(offset), None),
+            Some(Once::AsProducer(producer)) => (None, Some(producer)),
+            None => (None, None),
+        };
+        let batch = batch::encode(records, Compression::None, producer)
+            .map_err(|error| failure(FailureCode::Internal, error.to_string()))?;
+        let sequence_rule = producer.map_or(SequenceRule::Strict, |_| SequenceRule::Resume);
+        let item =
+            ProduceItem { at, batch, expected_base_offset, sequence_rule, transaction: None };
+        let append_time_ms = self.0.env.clock.now_ms();
+        let command = Command::Produce(Produce { append_time_ms, items: vec![item] });
+        let done =
+            self.0.consensus.propose_anywhere(shard, command, Instant::now() + PROPOSAL_TIME);
+        match Box::pin(done).await.map_err(|error| unproposed(&error))?.reply {
+            Reply::Produced(mut verdicts) => verdicts.pop().ok_or_else(unexpected),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Returns a partition of the audit topic, if the local catalog has one.
+    pub(super) fn partition(&self, partition: PartitionId) -> Option<TopicPartition> {
+        let topic = self.0.catalog(|catalog| catalog.access().audit_topic).ok().flatten()?;
+        Some(TopicPartition { topic: topic.id, partition })
+    }
+}
