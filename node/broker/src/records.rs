@@ -27,6 +27,7 @@ use super::mirror::is_mirror;
 use super::refusal::{failure, not_open, out_of_range, unfollowed, unproposed, unread};
 use super::sequence_starts::PossibleStart;
 use super::stats::FetchWait;
+use super::tenants::{RetryProbe, Writer};
 use super::{Broker, batch_validation};
 
 /// The maximum number of producers listed for a partition.
@@ -54,10 +55,11 @@ struct AcceptedBatch {
     since: Instant,
     receiver: oneshot::Receiver<AppendOutcome>,
     start: Option<PossibleStart>,
+    probe: Option<RetryProbe>,
 }
 
 impl Broker {
-    fn accept(&self, batch: Append) -> Result<AcceptedBatch, Failure> {
+    fn accept(&self, mut batch: Append, writer: Writer) -> Result<AcceptedBatch, Failure> {
         let core = &self.core;
         let header = batch_validation::check(&batch.batch, batch.transaction.is_some())?;
         let shard = core.serving_partition(batch.at)?;
@@ -83,11 +85,15 @@ impl Broker {
         if batch.deadline <= since {
             return Err(expired());
         }
+        let probe = core.check_or_probe(&mut batch, &header, writer)?;
         let Append { at, deadline, expected_base_offset, sequence_rule, transaction, .. } = batch;
         let length = batch.batch.len();
         core.admit(length)?;
         // Only now, so that an overloaded node decompresses nothing in vain.
-        let checked = core.checked_records(at.topic, batch.batch, &header, rules);
+        let checked = match probe {
+            Some(_) => Ok(batch.batch),
+            None => core.checked_records(at.topic, batch.batch, &header, rules),
+        };
         let checked = checked.inspect_err(|_| core.release(length))?;
         let resumes = header.sequence.is_some() && core.is_active(Feature::KafkaCompatibility);
         let sequence_rule = if resumes { sequence_rule } else { SequenceRule::Strict };
@@ -98,7 +104,62 @@ impl Broker {
             .sequence
             .and_then(|sequence| PossibleStart::restrict(&shard, &mut item, sequence.producer_id));
         let waiting = QueuedBatch { item, log_append_time, since, deadline, sender };
-        Ok(AcceptedBatch { slot: core.enqueue(shard.id(), waiting), shard, since, receiver, start })
+        let slot = core.enqueue(shard.id(), waiting);
+        Ok(AcceptedBatch { shard, slot, since, receiver, start, probe })
+    }
+
+    /// See [`RecordLogs::append`].
+    pub(crate) fn append_as(&self, batch: Append, writer: Writer) -> Result<Appending, Failure> {
+        let (at, deadline) = (batch.at, batch.deadline);
+        let early = mutants::planted!("ack-before-commit").then(|| BatchHeader::read(&batch.batch));
+        let accepted = match self.accept(batch, writer) {
+            Err(_) if !self.core.knows(at) => return Ok(self.refused_later(at, deadline)),
+            Err(failure) => {
+                self.core.stats.not_produced(&failure);
+                return Err(failure);
+            }
+            Ok(accepted) => accepted,
+        };
+        let AcceptedBatch { shard, slot, since, receiver, start, probe } = accepted;
+        if let Some(header) = early {
+            let receipt = self.early_receipt(at, header);
+            return Ok(async move { Ok(receipt) }.boxed());
+        }
+        let core = self.core.clone();
+        let outcome = async move {
+            let outcome = match shard.outcome(receiver, since, deadline).await {
+                Ok(outcome) => outcome,
+                Err(OutcomeLost::Late)
+                    if core.withdraw(&slot) || mutants::planted!("sent-is-expired") =>
+                {
+                    Err(expired())
+                }
+                Err(OutcomeLost::Abandoned) if core.withdraw(&slot) => {
+                    Err(unproposed(&ProposeError::NoQuorum(shard.id())))
+                }
+                Err(why) => Err(failure(FailureCode::OutcomeUnknown, why.to_string())),
+            };
+            if mutants::planted!("refused-and-stored")
+                && matches!(&outcome, Ok(it) if it.receipt.base_offset % 64 == 7)
+            {
+                return Err(failure(FailureCode::InvalidBatch, "a planted bug"));
+            }
+            outcome.map_err(|mut failure| {
+                if let Some(probe) = probe {
+                    failure = probe.explain(failure);
+                }
+                if failure.code == FailureCode::UnknownProducer {
+                    // The log start lets the client distinguish retention from data loss.
+                    failure.log_start_offset = log_start(&shard, at);
+                }
+                if let Some(start) = start {
+                    start.invite_retry(&shard, &mut failure);
+                }
+                core.stats.not_produced(&failure);
+                failure
+            })
+        };
+        Ok(outcome.boxed())
     }
 
     /// Reads from the local replica, if it leads.
@@ -227,52 +288,7 @@ pub(super) fn too_large(largest: i32) -> Failure {
 #[async_trait]
 impl RecordLogs for Broker {
     fn append(&self, batch: Append) -> Result<Appending, Failure> {
-        let (at, deadline) = (batch.at, batch.deadline);
-        let early = mutants::planted!("ack-before-commit").then(|| BatchHeader::read(&batch.batch));
-        let AcceptedBatch { shard, slot, since, receiver, start } = match self.accept(batch) {
-            Err(_) if !self.core.knows(at) => return Ok(self.refused_later(at, deadline)),
-            Err(failure) => {
-                self.core.stats.not_produced(&failure);
-                return Err(failure);
-            }
-            Ok(accepted) => accepted,
-        };
-        if let Some(header) = early {
-            let receipt = self.early_receipt(at, header);
-            return Ok(async move { Ok(receipt) }.boxed());
-        }
-        let core = self.core.clone();
-        let outcome = async move {
-            let outcome = match shard.outcome(receiver, since, deadline).await {
-                Ok(outcome) => outcome,
-                Err(OutcomeLost::Late)
-                    if core.withdraw(&slot) || mutants::planted!("sent-is-expired") =>
-                {
-                    Err(expired())
-                }
-                Err(OutcomeLost::Abandoned) if core.withdraw(&slot) => {
-                    Err(unproposed(&ProposeError::NoQuorum(shard.id())))
-                }
-                Err(why) => Err(failure(FailureCode::OutcomeUnknown, why.to_string())),
-            };
-            if mutants::planted!("refused-and-stored")
-                && matches!(&outcome, Ok(it) if it.receipt.base_offset % 64 == 7)
-            {
-                return Err(failure(FailureCode::InvalidBatch, "a planted bug"));
-            }
-            outcome.map_err(|mut failure| {
-                if failure.code == FailureCode::UnknownProducer {
-                    // The log start lets the client distinguish retention from data loss.
-                    failure.log_start_offset = log_start(&shard, at);
-                }
-                if let Some(start) = start {
-                    start.invite_retry(&shard, &mut failure);
-                }
-                core.stats.not_produced(&failure);
-                failure
-            })
-        };
-        Ok(outcome.boxed())
+        self.append_as(batch, Writer::Client)
     }
 
     async fn until_room(&self, bytes: usize) {

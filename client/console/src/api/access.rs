@@ -1,11 +1,12 @@
-//! The page Users and ACLs, and the rights of whoever has logged in. The cluster decides them all.
+//! The page Users and ACLs with the limits of tenants, and the rights of whoever has logged in. The
+//! cluster decides them all.
 
 use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use waymark_client::{Acl, AclOperation, AclResource};
+use waymark_client::{Acl, AclOperation, AclResource, LimitChange};
 
 use super::ApiCall;
 use super::table::TableQuery;
@@ -38,6 +39,17 @@ struct UserInput {
     name: String,
     #[serde(default)]
     password: String,
+    /// How long the old password stays valid.
+    keep_old_s: Option<u64>,
+}
+
+/// 0 removes a limit.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LimitInput {
+    prefix: String,
+    max_partitions: Option<i64>,
+    max_stored_bytes: Option<i64>,
 }
 
 /// An ACL in the words of the command `acl`.
@@ -66,6 +78,8 @@ fn resource(kind: &str, name: String) -> ApiResult<AclResource> {
         "group" => AclResource::Group(name),
         "transactional-id" => AclResource::TransactionalId(name),
         "cluster" => AclResource::Cluster,
+        "cluster-operations" => AclResource::ClusterOperations,
+        "acls" => AclResource::Acls(name),
         _ => return Err(ApiError::invalid(format!("there is no type of resource {kind:?}"))),
     })
 }
@@ -105,7 +119,7 @@ pub(super) async fn rights(call: &ApiCall) -> ApiResult {
     let words: &[&str] = match kind.as_str() {
         "topic" => &["read", "write", "alter", "alter-configs", "delete"],
         "group" => &["read", "alter-configs", "delete"],
-        _ => &["describe", "alter"],
+        _ => &["describe", "alter", "alter-configs"],
     };
     let (admin, resource) = (call.session.reader().await?, resource(&kind, name)?);
     let test = async |word: &&str| {
@@ -125,17 +139,21 @@ pub(super) async fn users(call: &ApiCall) -> ApiResult {
     let (users, listed) = futures::try_join!(admin.list_users(), admin.list_acls())?;
     let mut all: BTreeMap<&str, (bool, Vec<&Acl>)> =
         users.iter().map(|it| (it.name.as_str(), (true, Vec::new()))).collect();
-    for acl in &listed.acls {
+    for acl in listed.acls.iter().filter(|acl| !acl.principal.starts_with("Role:")) {
         all.entry(acl.principal.strip_prefix("User:").unwrap_or(&acl.principal))
             .or_default()
             .1
             .push(acl);
     }
+    // An older node does not know the call.
+    let old = admin.list_old_passwords().await.unwrap_or_default();
+    let old_until =
+        |name: &str| old.iter().filter(|old| old.user == name).map(|old| old.until_ms).max();
     let matches = query.matcher();
     let all: Vec<_> = all.into_iter().filter(|(name, _)| matches(name)).collect();
     let rows = query.page(&all).iter().map(|(name, (has_password, acls))| {
         let first: Vec<AclRow> = acls.iter().take(ACLS_OF_A_USER).map(|it| AclRow::of(it)).collect();
-        json!({ "name": name, "has_password": has_password, "acl_count": acls.len(), "acls": first })
+        json!({ "name": name, "has_password": has_password, "old_until_ms": old_until(name), "acl_count": acls.len(), "acls": first })
     });
     Ok(json!({ "mode": listed.mode, "total": all.len(), "rows": rows.collect::<Vec<Value>>() }))
 }
@@ -173,13 +191,17 @@ pub(super) async fn test(call: &ApiCall) -> ApiResult {
 }
 
 pub(super) async fn add_user(call: &ApiCall) -> ApiResult {
-    let UserInput { name, password } = call.input()?;
+    let UserInput { name, password, .. } = call.input()?;
     Ok(json!(call.session.writer().await?.admin().add_user(&name, &password.into()).await?))
 }
 
 pub(super) async fn set_password(call: &ApiCall) -> ApiResult {
-    let UserInput { name, password } = call.input()?;
-    Ok(json!(call.session.writer().await?.admin().set_password(&name, &password.into()).await?))
+    let UserInput { name, password, keep_old_s } = call.input()?;
+    let (admin, password) = (call.session.writer().await?.admin(), password.into());
+    Ok(json!(match keep_old_s.map(std::time::Duration::from_secs) {
+        Some(time) => admin.rotate_password(&name, &password, time).await?.changed,
+        None => admin.set_password(&name, &password).await?,
+    }))
 }
 
 pub(super) async fn remove_user(call: &ApiCall) -> ApiResult {
@@ -199,4 +221,20 @@ pub(super) async fn add_acls(call: &ApiCall) -> ApiResult {
 pub(super) async fn remove_acls(call: &ApiCall) -> ApiResult {
     let acls = given_acls(call)?;
     Ok(json!(call.session.writer().await?.admin().remove_acls(acls).await?))
+}
+
+/// Lists the limits of tenants that the user may see, with their use.
+pub(super) async fn limits(call: &ApiCall) -> ApiResult {
+    let query: TableQuery = call.input()?;
+    let (mut tenants, matches) =
+        (call.session.reader().await?.list_limits().await?, query.matcher());
+    tenants.retain(|tenant| matches(&tenant.prefix));
+    Ok(json!({ "total": tenants.len(), "rows": query.page(&tenants) }))
+}
+
+pub(super) async fn set_limit(call: &ApiCall) -> ApiResult {
+    let LimitInput { prefix, max_partitions, max_stored_bytes } = call.input()?;
+    let change =
+        LimitChange::of_prefix(prefix).partitions(max_partitions).stored_bytes(max_stored_bytes);
+    Ok(json!(call.session.writer().await?.admin().set_limit(change).await?))
 }

@@ -1,4 +1,4 @@
-// Users and ACLs: who may log in, and what they may do.
+// Users and ACLs: who may log in, what they may do, and how much their topics may hold.
 
 import { useState } from 'preact/hooks';
 import { change } from '../api.js';
@@ -6,13 +6,18 @@ import { command } from '../command.js';
 import { Action, Banner, Button, Card, Empty, Field, PageHead, Tabs, chosenTab, copy, name, none, useRefusal } from '../components/basics.js';
 import { ChangeDialog } from '../components/dialog.js';
 import { Filter, PagedTable, useTable } from '../components/table.js';
-import { count, plural } from '../format.js';
+import { count, dateTime, plural } from '../format.js';
 import { html } from '../html.js';
 import { href } from '../router.js';
 import { notify } from '../site.js';
 import { AclTable, AddAcl, ModeBanner, TestAccess, aclText, caveats } from './acls.js';
+import { Limits } from './limits.js';
+import { Roles } from './roles.js';
 
-const TABS = { users: 'Users', acls: 'ACLs' };
+const TABS = { users: 'Users', roles: 'Roles', acls: 'ACLs', limits: 'Limits' };
+
+/** Seconds. @type {[string, string][]} */
+const KEEP_OLD = [['', 'Ends now, with its connections'], ['3600', 'Stays for an hour'], ['86400', 'Stays for a day'], ['604800', 'Stays for a week']];
 
 const generatedPassword = () => btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(24)))).replace(/[+/]/g, '_');
 
@@ -20,16 +25,18 @@ const generatedPassword = () => btoa(String.fromCharCode(...crypto.getRandomValu
 function SetPassword({ user }) {
   const [typed, setTyped] = useState(user ?? '');
   const [chosen, setChosen] = useState('');
+  const [keep, setKeep] = useState('');
   const [route, verb] = user == null ? ['add', 'Add user'] : ['password', 'Change password'];
   const submit = async () => {
     const password = chosen || generatedPassword();
-    const warning = caveats(await change(`user/${route}`, { name: typed, password }));
+    const warning = caveats(await change(`user/${route}`, { name: typed, password, keep_old_s: Number(keep) || null }));
     if (chosen) return warning ?? notify('Password stored');
     return html`${warning}<p>This is the password of <b>${name(typed)}</b>. It is shown only once.</p>
       <div class="row"><code class="password">${password}</code><${Button} onClick=${() => copy(password, 'Password')}>Copy password<//></div>`;
   };
-  return html`<${ChangeDialog} title=${verb} verb=${verb} command=${command(`user ${route}`, [typed])} submit=${submit}>
-    ${user == null ? html`<${Field} label="Name" required value=${typed} set=${setTyped} />` : html`<p>Connections with the old password of <b>${name(user)}</b> end.</p>`}
+  return html`<${ChangeDialog} title=${verb} verb=${verb} command=${command(`user ${route}`, [typed], { 'keep-old': keep && `${Number(keep) / 3600}h` })} submit=${submit}>
+    ${user == null ? html`<${Field} label="Name" required value=${typed} set=${setTyped} />` : html`<p>Give <b>${name(user)}</b> a new password.</p>
+      <${Field} label="The old one" options=${KEEP_OLD} value=${keep} set=${setKeep} />`}
     <${Field} label="Password" type="password" minlength="12" autocomplete="new-password" value=${chosen} set=${setChosen}
       hint="At least 12 characters. Leave it empty for a generated one." />
   <//>`;
@@ -52,7 +59,7 @@ function Users() {
   const [polled, refusal] = [useTable('user/list'), useRefusal('cluster')('alter')];
   /** @type {import('../components/table.js').Column<UserRow>[]} */
   const columns = [
-    { label: 'User', cell: (it) => html`<b>${name(it.name)}</b><small>${it.has_password ? 'Password' : 'No password'}</small>` },
+    { label: 'User', cell: (it) => html`<b>${name(it.name)}</b><small>${it.has_password ? 'Password' : 'No password'}${it.old_until_ms != null && `, and an old one until ${dateTime(it.old_until_ms)}`}</small>` },
     { label: 'Rights', kind: 'wide', cell: rights },
     {
       label: 'Actions', kind: 'actions',
@@ -70,10 +77,10 @@ function Users() {
 }
 
 export default function AccessPage() {
-  const isUsers = chosenTab(TABS) === 'users';
-  return html`<${PageHead} title="Users and ACLs" command=${command(isUsers ? 'user list' : 'acl list')}>
+  const tab = chosenTab(TABS);
+  return html`<${PageHead} title="Users and ACLs" command=${command({ roles: 'role list', acls: 'acl list', limits: 'quota list' }[tab ?? ''] ?? 'user list')}>
       <${Action} dialog=${html`<${TestAccess} />`}>Test access<//>
     <//>
     <${Tabs} tabs=${TABS} />
-    <${isUsers ? Users : AclTable} />`;
+    <${{ roles: Roles, acls: AclTable, limits: Limits }[tab ?? ''] ?? Users} />`;
 }

@@ -1,4 +1,4 @@
-//! `quota set|list`.
+//! `quota set|list`: the rates of users and client ids, and the limits of tenants.
 
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
@@ -6,19 +6,24 @@ use waymark_proto::printable::printable;
 
 use super::changed::report;
 use super::user::user_name;
-use crate::admin::{Admin, Quota};
+use crate::ErrorCode;
+use crate::admin::{Admin, LimitChange, Quota, TenantUsage};
 use crate::cli::exit::{EXIT_CODES, Exit, Failure};
 use crate::cli::output::{Output, or_dash, rendered, table};
 use crate::cli::size_arg::bytes;
 
 /// The name that stands for the default on the command line.
 const DEFAULT: &str = "*";
+/// The arguments that a limit of a tenant does not have.
+const OF_RATES: [&str; 5] =
+    ["user", "client_id", "producer_byte_rate", "consumer_byte_rate", "request_rate"];
 
 #[derive(Debug, Clone, Subcommand)]
 pub(in crate::cli) enum QuotaCommand {
-    /// Set the limits of a user, a client id or both, for each second and node; 0 removes a limit
+    /// Set the rates of a user, a client id or both, for each second and node, or the limits of the
+    /// topics under a prefix; 0 removes one
     Set(QuotaArguments),
-    /// List all quotas
+    /// List the quotas, and the limits of tenants with their use
     #[command(after_help = EXIT_CODES)]
     List,
 }
@@ -43,6 +48,101 @@ pub(in crate::cli) struct QuotaArguments {
     /// Requests that it may make, apart from heartbeats and commits
     #[arg(long, group = "rates", value_name = "COUNT", value_parser = clap::value_parser!(i64).range(0..))]
     request_rate: Option<i64>,
+    /// A tenant: all topics whose names start with this
+    #[arg(long, group = "entity", conflicts_with_all = OF_RATES, value_parser = topic_prefix)]
+    prefix: Option<String>,
+    /// Partitions that these topics may have together
+    #[arg(long, group = "rates", conflicts_with_all = OF_RATES, value_name = "COUNT", value_parser = clap::value_parser!(i64).range(0..))]
+    partitions: Option<i64>,
+    /// Bytes that they may have in one replica and in the bucket, such as 500GiB
+    #[arg(long, group = "rates", conflicts_with_all = OF_RATES, value_name = "BYTES", value_parser = bytes)]
+    stored_bytes: Option<i64>,
+}
+
+/// Takes a prefix also as `acl` writes it, with a star at its end.
+fn topic_prefix(text: &str) -> Result<String, &'static str> {
+    let prefix = text.strip_suffix('*').unwrap_or(text);
+    let why = "write the start of the topics' names, such as payments-";
+    Some(prefix.to_owned()).filter(|prefix| !prefix.is_empty()).ok_or(why)
+}
+
+/// Writes bytes in the largest binary unit, rounded down to a tenth.
+fn size(bytes: i64) -> String {
+    let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
+    let Some((unit, shift)) = units.into_iter().find(|(_, shift)| bytes >> shift > 0) else {
+        return format!("{bytes} B");
+    };
+    let tenths = (i128::from(bytes) * 10) >> shift;
+    match tenths % 10 {
+        0 => format!("{} {unit}", tenths / 10),
+        tenth => format!("{}.{tenth} {unit}", tenths / 10),
+    }
+}
+
+fn tenant_rows(tenants: &[TenantUsage]) -> String {
+    let mut rows =
+        table(["prefix", "partitions", "max partitions", "stored", "max stored", "refuses"]);
+    for tenant in tenants {
+        let stored = match (tenant.stored_bytes, tenant.unmeasured_partitions) {
+            (bytes, 0) => size(bytes),
+            (0, _) => "unknown".to_owned(),
+            (bytes, _) => format!("at least {}", size(bytes)),
+        };
+        let refuses = match (tenant.refuses_partitions(), tenant.refuses_records()) {
+            (true, true) => "partitions, records",
+            (true, false) => "partitions",
+            (false, true) => "records",
+            (false, false) => "-",
+        };
+        rows.add_row([
+            tenant.prefix.clone(),
+            tenant.partitions.to_string(),
+            or_dash(tenant.max_partitions),
+            stored,
+            or_dash(tenant.max_stored_bytes.map(size)),
+            refuses.to_owned(),
+        ]);
+    }
+    rendered(&rows)
+}
+
+async fn list(admin: &Admin, out: &mut Output) -> Result<Exit, Failure> {
+    let limits = match admin.list_limits().await {
+        Err(error) if error.is(ErrorCode::Unsupported) => Vec::new(),
+        listed => listed?,
+    };
+    // A tenant sees the limits of its own prefix, and no rates.
+    let quotas = match admin.list_quotas().await {
+        Err(error) if error.is(ErrorCode::PermissionDenied) && !limits.is_empty() => {
+            print_note!("Listing the rates needs the right describe-configs on the cluster.");
+            None
+        }
+        listed => Some(listed?),
+    };
+    let text = match quotas.as_deref().unwrap_or_default() {
+        quotas if limits.is_empty() => rows(quotas),
+        [] => tenant_rows(&limits),
+        quotas => format!("{}\n\n{}", rows(quotas), tenant_rows(&limits)),
+    };
+    out.either(&json!({ "quotas": quotas, "limits": limits }), |_| text).map(|()| Exit::Done)
+}
+
+async fn set_limit(
+    prefix: &str,
+    given: &QuotaArguments,
+    admin: &Admin,
+    out: &mut Output,
+) -> Result<Exit, Failure> {
+    let change = LimitChange::of_prefix(prefix).partitions(given.partitions);
+    let changed = admin.set_limit(change.stored_bytes(given.stored_bytes)).await?;
+    let mut now = admin.list_limits().await?;
+    now.retain(|tenant| tenant.prefix == prefix);
+    let text = if now.is_empty() { "it has no limit now".to_owned() } else { tenant_rows(&now) };
+    let exit = report(out, &changed, json!({ "limits": now }), &text)?;
+    if now.iter().any(TenantUsage::refuses_records) {
+        print_note!("warning: the topics have reached their limit, so new records are refused");
+    }
+    Ok(exit)
 }
 
 fn rows(quotas: &[Quota]) -> String {
@@ -63,12 +163,18 @@ pub(super) async fn run(
     admin: &Admin,
     out: &mut Output,
 ) -> Result<Exit, Failure> {
-    let QuotaCommand::Set(given) = command else {
-        let quotas = admin.list_quotas().await?;
-        return out.either(&json!({ "quotas": quotas }), |_| rows(&quotas)).map(|()| Exit::Done);
-    };
-    let QuotaArguments { user, client_id, producer_byte_rate, consumer_byte_rate, request_rate } =
-        given;
+    let QuotaCommand::Set(given) = command else { return list(admin, out).await };
+    if let Some(prefix) = &given.prefix {
+        return set_limit(prefix, &given, admin, out).await;
+    }
+    let QuotaArguments {
+        user,
+        client_id,
+        producer_byte_rate,
+        consumer_byte_rate,
+        request_rate,
+        ..
+    } = given;
     let [user, client_id] =
         [user, client_id].map(|name| name.map(|it| if it == DEFAULT { String::new() } else { it }));
     let quota = Quota { user, client_id, producer_byte_rate, consumer_byte_rate, request_rate };
@@ -77,4 +183,21 @@ pub(super) async fn run(
     now.retain(|it| (&it.user, &it.client_id) == (&quota.user, &quota.client_id));
     let text = if now.is_empty() { "it has no quota now".to_owned() } else { rows(&now) };
     report(out, &changed, json!({ "quotas": now }), &text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_size_is_never_rounded_up_to_its_limit() {
+        let sizes = [0, 1023, 1536, (1 << 30) - 1, 5 << 40].map(size);
+        assert_eq!(sizes, ["0 B", "1023 B", "1.5 KiB", "1023.9 MiB", "5 TiB"]);
+    }
+
+    #[test]
+    fn a_prefix_may_end_with_a_star_but_never_covers_everything() {
+        assert_eq!(topic_prefix("a-*"), topic_prefix("a-"));
+        assert!(topic_prefix("*").is_err() && topic_prefix("").is_err());
+    }
 }

@@ -12,7 +12,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 use waymark_proto::names::check_topic_name;
 
-use super::about;
+use super::{about, partition_limit};
 use crate::BrokerCore;
 use crate::admin::{ConfigOperation, NewTopic, Topic};
 use crate::refusal::no_leader;
@@ -60,6 +60,7 @@ impl BrokerCore {
                 .catalog(|catalog| prospective(catalog, id, spec))?
                 .map(Creation::Validated);
         }
+        self.check_new_partitions(id, &spec.name, spec.partitions, change.deadline).await?;
         self.have_pool(spec.replication, change).await?;
         let command = CatalogCommand::CreateTopic {
             topic: id,
@@ -231,6 +232,7 @@ fn prospective(catalog: &Catalog, id: TopicId, spec: Spec) -> Result<Topic, Fail
         version: 1,
         configs: spec.configs,
     };
+    partition_limit::check_new(catalog, id, &asked.name, asked.partitions)?;
     let present = catalog.topic(id).or_else(|| catalog.topic_named(&asked.name));
     let Some(present) = present else { return Ok(asked) };
     let found = Topic::from(present);

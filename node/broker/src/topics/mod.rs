@@ -9,6 +9,7 @@
 //! | `create` | validating and creating topics |
 //! | `plan` | dry runs of changes to existing topics |
 //! | `message_limit` | warnings of a `max.message.bytes` that no partition takes |
+//! | `partition_limit` | early refusals of partitions beyond a tenant's limit |
 //! | `driver` | propagating topic changes to the shards |
 
 mod catalog;
@@ -16,6 +17,7 @@ mod create;
 pub(super) mod driver;
 mod lookup;
 mod message_limit;
+mod partition_limit;
 mod plan;
 
 use std::time::Duration;
@@ -47,6 +49,12 @@ fn about(subject: impl Into<String>, code: FailureCode, message: impl Into<Strin
 }
 
 impl Broker {
+    /// Refuses a dry run of a change that the audit topic does not take.
+    fn check_audit_topic(&self, command: &CatalogCommand) -> Result<(), Failure> {
+        let verdict = self.core.catalog(|catalog| catalog.check_audit_topic(command))?;
+        verdict.map_err(|refusal| super::refusal::refused(&refusal))
+    }
+
     /// Attaches this handle's record to a command, once the catalog keeps a history.
     pub(crate) fn audited(&self, command: CatalogCommand) -> CatalogCommand {
         match self.audit.as_deref().filter(|_| self.core.is_active(Feature::AccessControl)) {
@@ -94,6 +102,8 @@ impl TopicAdmin for Broker {
         let core = &self.core;
         let topic = core.topic_to_change(named, change).await?;
         if change.validate_only {
+            let deletion = CatalogCommand::DeleteTopic { topic: topic.id, successor_epoch: None };
+            self.check_audit_topic(&deletion)?;
             return Ok(topic);
         }
         let successor_epoch = core.successor_epoch(topic.id, change.deadline).await;
@@ -115,9 +125,11 @@ impl TopicAdmin for Broker {
     ) -> Result<Topic, Failure> {
         let planned = grown(self.core.topic_to_change(named, change).await?, total)?;
         if change.validate_only {
+            self.check_audit_topic(&CatalogCommand::AddPartitions { topic: planned.id, total })?;
             self.core
                 .catalog(|catalog| catalog.check_own_partitions(planned.id))?
                 .map_err(of_mirror)?;
+            self.core.catalog(|catalog| partition_limit::check_grown(catalog, &planned))??;
             return Ok(planned);
         }
         let topic = planned.id;
@@ -140,6 +152,13 @@ impl TopicAdmin for Broker {
         let planned = resettled(present, &configs, keys, change.validate_only)?;
         self.core.check_tiering(&planned.name, Some(&before), &planned.configs, change).await?;
         if change.validate_only {
+            let (topic, ops, expected_version) = (planned.id, configs.ops.clone(), None);
+            self.check_audit_topic(&CatalogCommand::AlterTopic {
+                topic,
+                ops,
+                keys,
+                expected_version,
+            })?;
             let check = |catalog: &Catalog| catalog.check_own_settings(planned.id, &configs.ops);
             self.core.catalog(check)?.map_err(of_mirror)?;
             return Ok(planned);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use waymark_proto::ids::TopicId;
 
 use super::{Catalog, TopicEntry, TopicPhase};
+use crate::access::{AUDIT_TOPIC, is_audit_topic_id};
 use crate::mirror::TopicMirror;
 use crate::reply::{Refusal, Reply};
 use crate::topic_config::{KeySet, TopicConfig};
@@ -50,6 +51,10 @@ impl Catalog {
         }
         let count = check_partitions(spec.partitions)?;
         let config = check_config(&configs, spec.keys, spec.replication)?;
+        // The cluster has no audit topic yet while it creates one.
+        if spec.name != AUDIT_TOPIC || !is_audit_topic_id(id) {
+            self.check_partition_limit(&spec.name, count)?;
+        }
         let pool = self.pools.get_mut(&spec.replication);
         let partition_shards = pool.ok_or(Refusal::NoPool(spec.replication))?.next_shards(count);
         let entry = TopicEntry {
@@ -129,10 +134,20 @@ impl Catalog {
         if more == 0 {
             return Ok(reply(topic));
         }
+        self.check_growth(id, count)?;
         let pool = self.pools.get_mut(&replication).ok_or(Refusal::NoPool(replication))?;
         let placed = pool.next_shards(more);
         self.live_topic(id)?.partition_shards.extend(placed);
         Ok(self.changed(id))
+    }
+
+    /// Checks that the limits of its tenant let a topic have `total` partitions.
+    ///
+    /// # Errors
+    /// As [`Self::check_partition_limit`].
+    pub fn check_growth(&self, id: TopicId, total: usize) -> Result<(), Refusal> {
+        let Some(topic) = self.topics.get(&id) else { return Ok(()) };
+        self.check_partition_limit(&topic.name, total.saturating_sub(topic.partition_shards.len()))
     }
 
     /// Starts deleting a topic. The name is free immediately, because all its data is keyed by id.

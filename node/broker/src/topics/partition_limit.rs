@@ -1,0 +1,55 @@
+//! Refuses partitions beyond a tenant's limit before any entry is written: for dry runs, and for
+//! clients that ask for a topic again and again. The catalog checks again, and decides.
+
+use tokio::time::Instant;
+use waymark_node_state::{Catalog, Refusal};
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::TopicId;
+
+use super::about;
+use crate::BrokerCore;
+use crate::admin::Topic;
+use crate::refusal::refused;
+
+fn of_topic(name: &str, refusal: &Refusal) -> Failure {
+    let failure = refused(refusal);
+    about(name, failure.code, &failure.message)
+}
+
+/// Checks a new topic. One that exists is left to the catalog, which knows a retry.
+pub(super) fn check_new(
+    catalog: &Catalog,
+    id: TopicId,
+    name: &str,
+    partitions: i32,
+) -> Result<(), Failure> {
+    if catalog.topic(id).is_some() || catalog.topic_named(name).is_some() {
+        return Ok(());
+    }
+    let fits = catalog.check_partition_limit(name, partitions.try_into().unwrap_or(0));
+    fits.map_err(|refusal| of_topic(name, &refusal))
+}
+
+/// Checks a topic with the partitions that it is to have.
+pub(super) fn check_grown(catalog: &Catalog, grown: &Topic) -> Result<(), Failure> {
+    let fits = catalog.check_growth(grown.id, grown.partitions.try_into().unwrap_or(0));
+    fits.map_err(|refusal| of_topic(&grown.name, &refusal))
+}
+
+impl BrokerCore {
+    /// Like [`check_new`], but refuses only by the newest catalog.
+    pub(super) async fn check_new_partitions(
+        &self,
+        id: TopicId,
+        name: &str,
+        partitions: i32,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        let check = |catalog: &Catalog| check_new(catalog, id, name, partitions);
+        if self.catalog(check)?.is_ok() {
+            return Ok(());
+        }
+        Box::pin(self.catalog_barrier(deadline)).await?;
+        self.catalog(check)?
+    }
+}

@@ -1,0 +1,46 @@
+//! Metrics of tenants: the limits of each prefix, and its use. Every node reports the whole cluster.
+
+use std::fmt;
+
+use waymark_node_broker::TenantUse;
+
+use super::family::{Family, MetricsPage, gauge};
+use super::scrape::Scrape;
+
+static PARTITIONS: Family =
+    gauge("tenant_partitions", "Partitions of the topics under a prefix that has a limit.");
+static MAX_PARTITIONS: Family =
+    gauge("tenant_max_partitions", "The limit of partitions under a prefix, if it has one.");
+static STORED: Family = gauge(
+    "tenant_stored",
+    "Bytes of one replica and of the bucket under a prefix that has a limit.",
+)
+.bytes();
+static MAX_STORED: Family =
+    gauge("tenant_max_stored", "The limit of stored bytes under a prefix, if it has one.").bytes();
+static UNMEASURED: Family = gauge(
+    "tenant_unmeasured_partitions",
+    "Partitions under such a prefix whose bytes do not count, because no leader has reported them.",
+);
+
+/// A gauge of a tenant and its accessor.
+type OfTenant = (&'static Family, fn(&TenantUse) -> Option<u64>);
+
+const OF_TENANTS: [OfTenant; 5] = [
+    (&PARTITIONS, |tenant| Some(tenant.partitions)),
+    (&MAX_PARTITIONS, |tenant| tenant.limit.partitions),
+    (&STORED, |tenant| Some(tenant.stored_bytes)),
+    (&MAX_STORED, |tenant| tenant.limit.stored_bytes),
+    (&UNMEASURED, |tenant| Some(tenant.unmeasured_partitions)),
+];
+
+pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
+    let tenants = scrape.sources.broker.tenant_uses();
+    for (family, of) in OF_TENANTS {
+        let mut series = page.family(family)?;
+        for (tenant, value) in tenants.iter().filter_map(|tenant| Some((tenant, of(tenant)?))) {
+            series.gauge(&[("prefix", &tenant.prefix)], value)?;
+        }
+    }
+    Ok(())
+}
