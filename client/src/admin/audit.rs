@@ -27,6 +27,7 @@ pub struct AuditStatus {
 
 fn service(link: &NodeLink) -> AuditServiceClient<Channel> {
     AuditServiceClient::new(link.channel.clone())
+        .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
 }
 
 impl Admin {

@@ -25,7 +25,7 @@ test('the page enables the topic, shows its records as text, and hides them from
   await sees(tab, 'The cluster has no audit topic');
   await button(await dialogOf(tab, 'Enable'), 'Enable').click();
   await cluster.run('acl allow <b>x</b> read --group g');
-  await sees(tab, 'add ACL: allow User:<b>x</b> read group g');
+  await sees(tab, 'add ACL: allow User:<b>x</b> read on group "g"');
   await checkAccessibility(tab);
 
   /** @param {string} text */

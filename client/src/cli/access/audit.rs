@@ -26,12 +26,12 @@ pub(in crate::cli) enum AuditCommand {
     #[command(after_help = EXIT_CODES)]
     Status,
     /// Show the newest records, oldest first
-    Show(ShowArguments),
+    Show(AuditShowArguments),
 }
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
-pub(in crate::cli) struct ShowArguments {
+pub(in crate::cli) struct AuditShowArguments {
     /// The most records
     #[arg(long, value_name = "N", default_value_t = 100)]
     limit: usize,
@@ -79,8 +79,12 @@ fn status_text(status: &AuditStatus) -> String {
     }
 }
 
-async fn show(arguments: ShowArguments, admin: &Admin, out: &mut Output) -> Result<Exit, Failure> {
-    let ShowArguments { limit, types, contains, since } = arguments;
+async fn show(
+    arguments: AuditShowArguments,
+    admin: &Admin,
+    out: &mut Output,
+) -> Result<Exit, Failure> {
+    let AuditShowArguments { limit, types, contains, since } = arguments;
     let since_ms = since.map(|since| since.unix_ms(admin.now_ms()));
     let search =
         AuditSearch { limit, types, text: contains.unwrap_or_default(), since_ms, depth: None };

@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 use waymark_node_base::mutants;
-use waymark_node_state::access::{AUDIT_TOPIC, AuditTopicChange, is_audit_topic_id};
+use waymark_node_state::access::{AUDIT_TOPIC, AccessState, AuditTopicChange, is_audit_topic_id};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
 use waymark_proto::printable::printable;
@@ -113,10 +113,11 @@ impl Guard {
         outcome
     }
 
-    /// Returns the text of `lines` for the audit topic, or nothing if the history keeps it all.
+    /// Returns the text of `lines` for the audit topic, or nothing if the history keeps it all. It
+    /// doubles the size of a large entry, so a cluster without the topic is spared it.
     pub(super) fn whole_change(&self, kept: &str, lines: &[&str]) -> String {
-        let is_supported = || self.audit_writer().is_ok_and(|writer| writer.is_supported());
-        if lines != [kept] && is_supported() { lines.join("; ") } else { String::new() }
+        let has_topic = || self.control.read_local(AccessState::has_audit_topic) == Ok(true);
+        if lines != [kept] && has_topic() { lines.join("; ") } else { String::new() }
     }
 
     /// Records the registration of a schema, unless the version is older than the call.

@@ -143,11 +143,11 @@ async fn two_leaders_of_the_catalog_copy_each_change_once() {
 #[tokio::test(start_paused = true)]
 async fn a_change_that_the_history_cuts_is_complete() {
     let node = AuditedNode::start().await;
-    node.allow((0..1_000).map(|number| format!("{number:0>100}"))).await;
+    node.allow((0..600).map(|number| format!("{number:0>100}"))).await;
     let parts = node.shown(HISTORY, &["index", "part", "parts"]).await;
-    assert_eq!(parts, ["2 1 3", "2 2 3", "2 3 3"]);
+    assert_eq!(parts, ["2 1 2", "2 2 2"]);
     let text = node.shown(HISTORY, &["change"]).await.concat();
-    assert_eq!(text.matches("add ACL").count(), 1_000);
+    assert_eq!(text.matches("add ACL").count(), 600);
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use waymark_proto::batch::PlainRecord;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
-use super::json::Fields;
+use super::json::JsonFields;
 use super::queue::{EventClass, GapCause};
 use super::writer::{AuditWriter, BATCH_BYTES, Once, PROPOSAL_TIME, origin};
 use crate::refusal::refused;
@@ -36,7 +36,7 @@ pub(super) struct CopyStep {
 
 /// Returns the records from a position on: up to `to` if that is fixed, and else as many as fit.
 fn records_of(
-    (access, origin): (&AccessState, &Fields),
+    (access, origin): (&AccessState, &JsonFields),
     from: HistoryPosition,
     to: Option<HistoryPosition>,
     now_ms: i64,
@@ -57,7 +57,7 @@ fn records_of(
         let HistoryPosition { number, part } = copy.to;
         let Some(record) = access.history.get(&number) else { break };
         let parts = record.parts();
-        let mut fields = Fields::of_type("change")
+        let mut fields = JsonFields::of_type("change")
             .with_author(record)
             .with("change", parts.get(part as usize).copied().unwrap_or_default())
             .with("outcome", "made")
@@ -89,9 +89,11 @@ impl AuditWriter {
         let Some((topic, copy)) = fixed else { return Ok(CopyStep::default()) };
         let (at, after) =
             (TopicPartition { topic: topic.id, partition: HISTORY_PARTITION }, topic.batch);
-        let (end, mut step) = self.store(at, after.offset, copy).await?;
+        let stored = self.store(at, after.offset, copy).await;
+        let skips = stored.is_err() && mutants::planted!("audit-failed-batch-skipped");
+        let (end, mut step) = if skips { (after.offset, CopyStep::default()) } else { stored? };
         step.truncated_records = u64::try_from(after.offset - end).unwrap_or(0);
-        let from = if end > after.offset { after.to } else { after.from };
+        let from = if end > after.offset || skips { after.to } else { after.from };
         let to = self.0.catalog(|catalog| records(catalog, from, None).to)?;
         let batch = HistoryBatch { offset: end, from, to };
         let fix = AuditTopicChange::FixBatch { topic: topic.id, after, batch };
@@ -142,7 +144,7 @@ mod tests {
     fn copied(from: u64, to: Option<u64>) -> (Vec<String>, u64) {
         let mut access = AccessState::default();
         (0..HISTORY + 10).for_each(|_| access.record(AuditRecord::default()));
-        let copy = records_of((&access, &Fields::default()), at(from), to.map(at), 0);
+        let copy = records_of((&access, &JsonFields::default()), at(from), to.map(at), 0);
         let described = |record: &PlainRecord| {
             let fields: Value = serde_json::from_slice(record.value.as_ref().unwrap()).unwrap();
             format!("{} {} {}", fields["type"].as_str().unwrap(), fields["index"], fields["count"])

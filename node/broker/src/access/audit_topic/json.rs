@@ -16,9 +16,9 @@ const LATEST_MS: i64 = 253_402_300_799_999;
 
 /// Some members of an object, each with a comma before it. They keep their order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Fields(String);
+pub(super) struct JsonFields(String);
 
-impl Fields {
+impl JsonFields {
     pub(super) fn of_type(name: &str) -> Self {
         Self::default().with("type", name)
     }
@@ -74,8 +74,8 @@ mod tests {
     #[test]
     fn any_text_and_any_time_give_one_object_in_which_the_text_is_a_value() {
         bolero::check!().with_type::<(String, i64)>().for_each(|(text, time_ms)| {
-            let fields = Fields::of_type("refusal").with("reason", text.as_str());
-            let value = fields.record(*time_ms, &Fields::default(), 2).value.unwrap();
+            let fields = JsonFields::of_type("refusal").with("reason", text.as_str());
+            let value = fields.record(*time_ms, &JsonFields::default(), 2).value.unwrap();
             let object: serde_json::Map<_, _> = serde_json::from_slice(&value).unwrap();
             assert_eq!((object.len(), object["reason"].as_str()), (4, Some(text.as_str())));
         });

@@ -28,7 +28,7 @@ use waymark_node_state::access::{AccessState, AuditTopic};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::ShardId;
 
-use self::outbox::Outbox;
+use self::outbox::EventOutbox;
 use self::queue::{EventClass, EventQueue, GapCause};
 pub(super) use self::recorder::{Recorder, fingerprint};
 pub use self::writer::AuditWriter;
@@ -84,7 +84,7 @@ pub struct AuditStats {
 #[derive(Debug, Default)]
 pub(super) struct AuditTasks {
     pub(super) recorder: Recorder,
-    outbox: Mutex<Outbox>,
+    outbox: Mutex<EventOutbox>,
     /// Whether the node knows that the cluster has an audit topic.
     has_topic: watch::Sender<bool>,
     written: Counter,

@@ -8,19 +8,19 @@ use waymark_node_state::access::EVENT_PARTITION;
 use waymark_proto::batch::{PlainRecord, ProducerStamp};
 use waymark_proto::failure::Failure;
 
-use super::queue::{Event, EventQueue};
+use super::queue::{AuditEvent, EventQueue};
 use super::writer::{AuditWriter, BATCH_BYTES, Once, PROPOSAL_TIME, origin};
 use crate::refusal::{not_open, refused};
 
 /// The batch on its way. It outlives a cancelled write.
 #[derive(Debug, Default)]
-pub(super) struct Outbox {
+pub(super) struct EventOutbox {
     records: Vec<PlainRecord>,
     /// The stamp of these records, or of the last batch.
     producer: Option<ProducerStamp>,
 }
 
-impl Outbox {
+impl EventOutbox {
     pub(super) fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
@@ -49,7 +49,7 @@ impl Outbox {
             let origin = core.catalog(origin)?.with("node", core.node.0);
             let (now, now_ms) = (Instant::now(), core.env.clock.now_ms());
             let events = queue.lock().take(BATCH_BYTES, now);
-            let record = |event: &Event| {
+            let record = |event: &AuditEvent| {
                 let age_ms = i64::try_from((now - event.at).as_millis()).unwrap_or(0);
                 event.fields.record(now_ms - age_ms, &origin, event.count)
             };

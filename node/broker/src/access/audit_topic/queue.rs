@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use tokio::time::Instant;
 use waymark_node_base::mutants;
 
-use super::json::Fields;
+use super::json::JsonFields;
 
 /// The most bytes that wait.
 const QUEUE_BYTES: usize = 16 << 20;
@@ -80,20 +80,20 @@ impl GapCause {
         }
     }
 
-    pub(super) fn gap_of(self, class: EventClass) -> Fields {
-        Fields::of_type("gap").with("cause", self.word()).with("missing", class.word())
+    pub(super) fn gap_of(self, class: EventClass) -> JsonFields {
+        JsonFields::of_type("gap").with("cause", self.word()).with("missing", class.word())
     }
 }
 
 /// Something that has happened `count` times, last at `at`.
 #[derive(Debug, Clone)]
-pub(super) struct Event {
-    pub(super) fields: Fields,
+pub(super) struct AuditEvent {
+    pub(super) fields: JsonFields,
     pub(super) at: Instant,
     pub(super) count: u64,
 }
 
-impl Event {
+impl AuditEvent {
     fn bytes(&self) -> usize {
         self.fields.bytes() + RECORD_OVERHEAD
     }
@@ -101,9 +101,9 @@ impl Event {
 
 /// The events of one class in the present window.
 #[derive(Debug, Default)]
-struct Window {
+struct MergeWindow {
     /// By fingerprint. Each counts the repeats after its first record.
-    repeats: BTreeMap<u64, Event>,
+    repeats: BTreeMap<u64, AuditEvent>,
     spent: usize,
     spent_by_source: BTreeMap<String, usize>,
     over_budget: u64,
@@ -111,9 +111,9 @@ struct Window {
 
 #[derive(Debug, Default)]
 pub(super) struct EventQueue {
-    waiting: VecDeque<Event>,
+    waiting: VecDeque<AuditEvent>,
     bytes: usize,
-    windows: BTreeMap<EventClass, Window>,
+    windows: BTreeMap<EventClass, MergeWindow>,
     /// The gaps that have no record yet.
     gaps: BTreeMap<(GapCause, EventClass), u64>,
     /// All missing records, for the metrics.
@@ -121,7 +121,7 @@ pub(super) struct EventQueue {
 }
 
 impl EventQueue {
-    pub(super) fn push(&mut self, class: EventClass, event: Event) {
+    pub(super) fn push(&mut self, class: EventClass, event: AuditEvent) {
         if self.bytes + event.bytes() > class.room() {
             return self.note_gap(GapCause::QueueFull, class, event.count);
         }
@@ -135,7 +135,7 @@ impl EventQueue {
         class: EventClass,
         (source, fingerprint): (&str, u64),
         at: Instant,
-        fields: impl FnOnce() -> Fields,
+        fields: impl FnOnce() -> JsonFields,
     ) {
         let window = self.windows.entry(class).or_default();
         if let Some(repeated) = window.repeats.get_mut(&fingerprint) {
@@ -147,10 +147,10 @@ impl EventQueue {
             window.over_budget += 1;
             return;
         }
-        let event = Event { fields: fields(), at, count: 1 };
+        let event = AuditEvent { fields: fields(), at, count: 1 };
         window.spent += event.bytes();
         window.spent_by_source.insert(source.to_owned(), own + event.bytes());
-        window.repeats.insert(fingerprint, Event { count: 0, ..event.clone() });
+        window.repeats.insert(fingerprint, AuditEvent { count: 0, ..event.clone() });
         self.push(class, event);
     }
 
@@ -176,13 +176,14 @@ impl EventQueue {
     }
 
     /// Takes the gaps, and the oldest events until they have about `bytes`.
-    pub(super) fn take(&mut self, bytes: usize, now: Instant) -> Vec<Event> {
-        let gap = |((cause, class), count): ((GapCause, EventClass), u64)| Event {
+    pub(super) fn take(&mut self, bytes: usize, now: Instant) -> Vec<AuditEvent> {
+        let gap = |((cause, class), count): ((GapCause, EventClass), u64)| AuditEvent {
             fields: cause.gap_of(class),
             at: now,
             count,
         };
-        let mut taken: Vec<Event> = std::mem::take(&mut self.gaps).into_iter().map(gap).collect();
+        let mut taken: Vec<AuditEvent> =
+            std::mem::take(&mut self.gaps).into_iter().map(gap).collect();
         let before = self.bytes;
         while before - self.bytes < bytes
             && let Some(event) = self.waiting.pop_front()
@@ -199,7 +200,7 @@ mod tests {
     use super::*;
 
     fn refuse(queue: &mut EventQueue, source: &str, fingerprint: u64) {
-        let fields = || Fields::of_type("refusal").with("reason", format!("{source:200}"));
+        let fields = || JsonFields::of_type("refusal").with("reason", format!("{source:200}"));
         queue.merge(EventClass::Refusal, (source, fingerprint), Instant::now(), fields);
     }
 
@@ -207,7 +208,7 @@ mod tests {
     fn written(queue: &mut EventQueue) -> (usize, u64) {
         queue.end_window();
         let events = queue.take(usize::MAX, Instant::now());
-        (events.iter().map(Event::bytes).sum(), events.iter().map(|event| event.count).sum())
+        (events.iter().map(AuditEvent::bytes).sum(), events.iter().map(|event| event.count).sum())
     }
 
     fn flood() -> (usize, u64) {
@@ -242,8 +243,8 @@ mod tests {
     #[test]
     fn a_full_queue_counts_what_it_drops_and_keeps_room_for_changes() {
         let mut queue = EventQueue::default();
-        let fields = Fields::of_type("read").with("topic", "t".repeat(100_000));
-        let event = Event { fields, at: Instant::now(), count: 1 };
+        let fields = JsonFields::of_type("read").with("topic", "t".repeat(100_000));
+        let event = AuditEvent { fields, at: Instant::now(), count: 1 };
         (0..200).for_each(|_| queue.push(EventClass::Use, event.clone()));
         let before = queue.waiting.len();
         queue.push(EventClass::Change, event);

@@ -13,8 +13,8 @@ use waymark_node_base::mutants;
 use waymark_node_state::access::Operation;
 use waymark_proto::ids::TopicId;
 
-use super::json::Fields;
-use super::queue::{Event, EventClass, EventQueue};
+use super::json::JsonFields;
+use super::queue::{AuditEvent, EventClass, EventQueue};
 use crate::access::Caller;
 
 /// The most uses, and the most connections, that are remembered. Beyond that, all are forgotten,
@@ -59,13 +59,13 @@ impl Recorder {
         drop((uses, connections));
     }
 
-    fn push(&self, class: EventClass, fields: Fields) {
+    fn push(&self, class: EventClass, fields: JsonFields) {
         if self.is_on() {
-            self.queue.lock().push(class, Event { fields, at: Instant::now(), count: 1 });
+            self.queue.lock().push(class, AuditEvent { fields, at: Instant::now(), count: 1 });
         }
     }
 
-    fn merge(&self, class: EventClass, key: (&str, u64), fields: impl FnOnce() -> Fields) {
+    fn merge(&self, class: EventClass, key: (&str, u64), fields: impl FnOnce() -> JsonFields) {
         if self.is_on() {
             self.queue.lock().merge(class, key, Instant::now(), fields);
         }
@@ -73,11 +73,11 @@ impl Recorder {
 
     /// Records that this node begins or ends its recording.
     pub(super) fn mark(&self, kind: &str) {
-        self.push(EventClass::Change, Fields::of_type(kind));
+        self.push(EventClass::Change, JsonFields::of_type(kind));
     }
 
     pub(in crate::access) fn change(&self, caller: &Caller, change: &str, outcome: &str) {
-        let fields = Fields::of_type("change").with_caller(caller);
+        let fields = JsonFields::of_type("change").with_caller(caller);
         self.push(EventClass::Change, fields.with("change", change).with("outcome", outcome));
     }
 
@@ -110,7 +110,7 @@ impl Recorder {
             }
             uses.count += 1;
         }
-        let fields = Fields::of_type(operation.word()).with_caller(caller).with("topic", name);
+        let fields = JsonFields::of_type(operation.word()).with_caller(caller).with("topic", name);
         self.push(EventClass::Use, fields);
     }
 
@@ -131,7 +131,7 @@ impl Recorder {
         let principal = &**caller.login.principal();
         let key = fingerprint((principal, caller.ip(), caller.browser, listener, method));
         self.merge(EventClass::Login, (principal, key), || {
-            let fields = Fields::of_type("login").with_caller(caller);
+            let fields = JsonFields::of_type("login").with_caller(caller);
             fields.with("listener", listener).with("method", method)
         });
     }
@@ -145,7 +145,7 @@ impl Recorder {
         let host = from.map(|from| from.ip().to_string()).unwrap_or_default();
         let key = fingerprint((&host, browser, user, reason));
         self.merge(EventClass::Refusal, (&host, key), || {
-            Fields::of_type("failed_login")
+            JsonFields::of_type("failed_login")
                 .with_text("principal", user.map(|user| format!("User:{user}")))
                 .with_text("address", from)
                 .with_text("browser", browser)
@@ -162,7 +162,7 @@ impl Recorder {
     ) {
         let key = fingerprint((caller.login.principal(), caller.ip(), caller.browser, reason));
         self.merge(EventClass::Refusal, (source, key), || {
-            let fields = Fields::of_type("refusal").with_caller(caller);
+            let fields = JsonFields::of_type("refusal").with_caller(caller);
             fields.with("reason", reason).with("enforced", is_enforced)
         });
     }

@@ -16,7 +16,7 @@ use waymark_proto::batch::{self, Compression, PlainRecord, ProducerStamp};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, PartitionId, TopicPartition};
 
-use super::json::Fields;
+use super::json::JsonFields;
 use crate::BrokerCore;
 use crate::admin::{ConfigOperation, NewTopic};
 use crate::disk_full::storage_full;
@@ -40,16 +40,11 @@ pub(super) enum Once {
 }
 
 /// Returns the member that names a record's cluster.
-pub(super) fn origin(catalog: &Catalog) -> Fields {
-    Fields::default().with_text("cluster", catalog.cluster())
+pub(super) fn origin(catalog: &Catalog) -> JsonFields {
+    JsonFields::default().with_text("cluster", catalog.cluster())
 }
 
 impl AuditWriter {
-    /// Returns whether entries may carry what only the audit topic needs.
-    pub(in crate::access) fn is_supported(&self) -> bool {
-        self.0.is_active(Feature::Teams)
-    }
-
     /// Commits a change with its record. Returns the nodes that have not confirmed it.
     pub(in crate::access) async fn change(
         &self,
@@ -74,7 +69,7 @@ impl AuditWriter {
 
     async fn check_supported(&self, deadline: Instant) -> Result<(), Failure> {
         self.0.catalog_barrier(deadline).await?;
-        if self.is_supported() {
+        if self.0.is_active(Feature::Teams) {
             return Ok(());
         }
         Err(failure(FailureCode::Unsupported, InactiveFeature(Feature::Teams).to_string()))

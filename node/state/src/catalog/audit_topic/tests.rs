@@ -8,7 +8,7 @@ use crate::command::Command;
 use crate::shard::{EntryAt, ShardState};
 use crate::tests::arbitrary::{bootstrap, create, pool, topic};
 
-struct Cluster(ShardState, u64);
+struct AuditedCatalog(ShardState, u64);
 
 fn id() -> TopicId {
     audit_topic_id(7)
@@ -40,7 +40,7 @@ fn fix(after: HistoryBatch, batch: HistoryBatch) -> CatalogCommand {
     CatalogCommand::AuditTopic(AuditTopicChange::FixBatch { topic: id(), after, batch })
 }
 
-impl Cluster {
+impl AuditedCatalog {
     fn new() -> Self {
         let mut cluster = Self(ShardState::new(ShardId::CATALOG), 0);
         cluster.plain(bootstrap(3)).unwrap();
@@ -80,7 +80,7 @@ impl Cluster {
 
 #[test]
 fn a_users_topic_of_the_name_stays_ordinary_until_it_is_deleted() {
-    let mut cluster = Cluster::new();
+    let mut cluster = AuditedCatalog::new();
     cluster.plain(create(topic(1), AUDIT_TOPIC, 1)).unwrap();
     assert!(cluster.change(enable()).unwrap_err().contains("waymark topic delete __audit"));
     assert!(!cluster.access().has_audit_topic() && !is_audit_topic_id(topic(1)));
@@ -104,19 +104,19 @@ fn nothing_but_a_long_enough_retention_of_the_audit_topic_can_change() {
         set("retention.bytes", "0"),
     ];
     for command in harmful {
-        let refusal = Cluster::enabled().change(command.clone()).unwrap_err();
+        let refusal = AuditedCatalog::enabled().change(command.clone()).unwrap_err();
         assert!(refusal.contains("is the audit topic"), "{refusal}");
         let _bug = mutants::plant("audit-topic-is-ordinary");
-        Cluster::enabled().change(command).unwrap();
+        AuditedCatalog::enabled().change(command).unwrap();
     }
     for command in [set("retention.ms", "86400000"), set("retention.bytes", "-1")] {
-        Cluster::enabled().change(command).unwrap();
+        AuditedCatalog::enabled().change(command).unwrap();
     }
 }
 
 #[test]
 fn a_deleted_audit_topic_is_forgotten_and_a_late_entry_does_not_bring_it_back() {
-    let mut cluster = Cluster::enabled();
+    let mut cluster = AuditedCatalog::enabled();
     cluster.change(disable()).unwrap();
     cluster.change(delete(id())).unwrap();
     assert!(cluster.change(enable()).is_err());
@@ -127,7 +127,7 @@ fn a_deleted_audit_topic_is_forgotten_and_a_late_entry_does_not_bring_it_back() 
 
 /// Returns the last change to copy after a disabling, a later change, and an announced deletion.
 fn copied_while_disabled() -> [u64; 2] {
-    let mut cluster = Cluster::enabled();
+    let mut cluster = AuditedCatalog::enabled();
     for command in [enable(), disable(), disable(), create(topic(1), "orders", 1)] {
         cluster.change(command).unwrap();
     }
@@ -146,7 +146,7 @@ fn the_disabling_and_a_deletion_after_it_are_copied() {
 #[test]
 fn a_batch_of_a_former_leader_fixes_nothing() {
     let last_batch = || {
-        let mut cluster = Cluster::enabled();
+        let mut cluster = AuditedCatalog::enabled();
         let first = fix(batch(0, 1, 1), batch(0, 1, 2));
         for command in [first.clone(), fix(batch(0, 1, 2), batch(1, 2, 2)), first] {
             cluster.plain(command).unwrap();
@@ -161,11 +161,12 @@ fn a_batch_of_a_former_leader_fixes_nothing() {
 #[test]
 fn a_whole_text_is_kept_only_until_it_is_copied() {
     let whole = format!("x{}", "ü".repeat(70_000));
-    let mut cluster = Cluster::new();
+    let mut cluster = AuditedCatalog::new();
     cluster.change_with(create(topic(1), "before", 1), &whole).unwrap();
     cluster.change(enable()).unwrap();
     cluster.change_with(create(topic(2), "after", 1), &whole).unwrap();
-    let text = |cluster: &Cluster, number| cluster.access().history[&number].parts().concat();
+    let text =
+        |cluster: &AuditedCatalog, number| cluster.access().history[&number].parts().concat();
     assert_eq!(text(&cluster, 1), "short");
     assert_eq!((text(&cluster, 3), cluster.access().history[&3].parts().len()), (whole, 3));
     {
@@ -178,7 +179,7 @@ fn a_whole_text_is_kept_only_until_it_is_copied() {
 
 #[test]
 fn the_copy_of_a_full_history_begins_with_its_oldest_change() {
-    let mut cluster = Cluster::new();
+    let mut cluster = AuditedCatalog::new();
     let access = &mut cluster.0.catalog.as_mut().unwrap().access;
     (0..HISTORY + 5).for_each(|_| access.record(AuditRecord::default()));
     cluster.change(enable()).unwrap();
