@@ -70,6 +70,7 @@ impl LimitChange {
 
 fn service(link: &NodeLink) -> LimitServiceClient<Channel> {
     LimitServiceClient::new(link.channel.clone())
+        .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
 }
 
 impl Admin {

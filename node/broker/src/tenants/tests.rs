@@ -258,17 +258,18 @@ async fn a_mirror_of_a_full_tenant_imports_no_records() {
     let create =
         MirrorRequest::Create(NewTopic { id: Some(topic), ..new_topic("ord-2", 1) }, source);
     fixture.broker.change_mirror(create, deadline()).await.unwrap();
-    let import = async |batch| {
+    let import = async |batch, log_start| {
         let import = Import {
             at: TopicPartition { topic, partition: PartitionId(0) },
             link: 1,
+            log_start,
             batches: vec![batch],
             ..Import::default()
         };
         fixture.broker.import_batches(import, deadline()).await.map_err(|failure| failure.limit)
     };
-    assert_eq!(import(sized(1, 10, None)).await, Err(Some(1)));
-    assert_eq!(import(filler(0, 5)).await, Ok(()));
+    assert_eq!(import(sized(1, 10, None), 0).await, Err(Some(1)));
+    assert_eq!(import(filler(0, 5), 5).await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,5 @@
-//! Decides which batches a full tenant may still write, and finds out whether a refused batch is the
-//! retry of a stored one. Markers and dead letters are entries of their own, and never come here.
+//! Decides which batches a full tenant may still write, and finds out whether a refused batch is
+//! the retry of a stored one. Markers and dead letters are entries of their own, and always pass.
 
 use bytes::{Bytes, BytesMut};
 use waymark_node_base::mutants;
@@ -29,8 +29,8 @@ pub(crate) enum Writer {
 }
 
 /// A refused batch of an idempotent producer, whose header goes through the shard's log in its
-/// place. An earlier attempt may be stored, or on its way at this leader or at a later one, and only
-/// the log's order tells for certain. The state answers a retry with the original receipt.
+/// place. An earlier attempt may be stored, or on its way at this leader or at a later one, and
+/// only the log's order tells for certain. The state answers a retry with the original receipt.
 #[derive(Debug)]
 pub(crate) struct RetryProbe(Box<Failure>);
 

@@ -1,4 +1,4 @@
-//! Metrics of tenants: the limits of each prefix, and its use. Every node reports the whole cluster.
+//! Metrics of tenants: the limits of each prefix, and its use. Every node reports all of them.
 
 use std::fmt;
 

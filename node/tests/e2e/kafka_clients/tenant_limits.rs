@@ -161,7 +161,7 @@ async fn producers_go_on(cluster: &Cluster, client: &Client, mut program: Steps)
         let before = end(client).await;
         assert_eq!(burst(&mut program, "plain", BURST).await, 0, "{}", program.package);
         order(&mut program, "job", "begin").await;
-        // A later send of a failed transaction would throw, so these fill a single batch.
+        // A later send of a failed transaction would throw, so there is a single one.
         assert_eq!(burst(&mut program, "job", 1).await, 0, "{}", program.package);
         order(&mut program, "job", "abort").await;
         assert_eq!(end(client).await, before);
@@ -169,6 +169,12 @@ async fn producers_go_on(cluster: &Cluster, client: &Client, mut program: Steps)
         cluster.run("quota set --prefix team- --stored-bytes 1GiB");
         assert_eq!(burst(&mut program, "plain", BURST).await, BURST, "{}", program.package);
         assert_eq!(end(client).await, before + BURST);
+        if program.package == LIBRDKAFKA.package {
+            // It skips the refused sequences, and takes a new epoch only once it has met that gap.
+            order(&mut program, "job", "begin").await;
+            assert_eq!(burst(&mut program, "job", 1).await, 0);
+            order(&mut program, "job", "abort").await;
+        }
         order(&mut program, "job", "begin").await;
         assert_eq!(burst(&mut program, "job", BURST).await, BURST, "{}", program.package);
         order(&mut program, "job", "commit").await;
