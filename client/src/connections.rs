@@ -128,6 +128,9 @@ impl Connections {
                 headers.insert(name, value);
             }
         }
+        if let Some(Ok(value)) = self.dial.browser_address().map(|ip| ip.to_string().try_into()) {
+            headers.insert("waymark-browser-address", value);
+        }
         let credential = self.dial.authorization();
         if let Some(mut value) = credential.and_then(|it| MetadataValue::try_from(it.expose()).ok())
         {

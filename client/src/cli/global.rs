@@ -8,6 +8,7 @@ use clap::{Args, ValueEnum};
 use waymark_proto::transport::Dial;
 
 use super::exit::Failure;
+use super::login::ClientSettings;
 use crate::client::Client;
 use crate::config::{ClientConfig, ConsumerConfig, ProducerConfig};
 
@@ -64,8 +65,9 @@ pub enum OutputFormat {
 impl GlobalOptions {
     /// Connects without producer or consumer settings.
     pub(super) async fn connect(&self) -> Result<Client, Failure> {
-        let config = ClientConfig::from_map(self.pairs(&[])).map_err(|e| unusable(&e))?;
-        self.client(config).await
+        let settings = ClientSettings::of(self.pairs(&[]))?;
+        let config = ClientConfig::from_map(settings.pairs.clone()).map_err(|e| unusable(&e))?;
+        self.client(config, &settings).await
     }
 
     /// Connects for producing; `-X` overrides `defaults`.
@@ -75,9 +77,10 @@ impl GlobalOptions {
     ) -> Result<(Client, ProducerConfig), Failure> {
         let block = ("max.block.ms", self.timeout.as_millis().to_string());
         let all: Vec<_> = std::iter::once(block).chain(defaults.iter().cloned()).collect();
+        let settings = ClientSettings::of(self.pairs(&all))?;
         let (client, config) =
-            ProducerConfig::from_map(self.pairs(&all)).map_err(|e| unusable(&e))?;
-        Ok((self.client(client).await?, config))
+            ProducerConfig::from_map(settings.pairs.clone()).map_err(|e| unusable(&e))?;
+        Ok((self.client(client, &settings).await?, config))
     }
 
     /// Connects for consuming; `-X` overrides `defaults`.
@@ -85,14 +88,20 @@ impl GlobalOptions {
         &self,
         defaults: &[(&str, String)],
     ) -> Result<(Client, ConsumerConfig), Failure> {
+        let settings = ClientSettings::of(self.pairs(defaults))?;
         let (client, config) =
-            ConsumerConfig::from_map(self.pairs(defaults)).map_err(|e| unusable(&e))?;
-        Ok((self.client(client).await?, config))
+            ConsumerConfig::from_map(settings.pairs.clone()).map_err(|e| unusable(&e))?;
+        Ok((self.client(client, &settings).await?, config))
     }
 
-    async fn client(&self, mut config: ClientConfig) -> Result<Client, Failure> {
+    async fn client(
+        &self,
+        mut config: ClientConfig,
+        settings: &ClientSettings,
+    ) -> Result<Client, Failure> {
+        Box::pin(settings.add_login(&mut config)).await?;
         let Some(dial) = &self.dial else {
-            return super::kafka_port::connect(config, &self.settings).await;
+            return super::kafka_port::connect(config, &settings.pairs).await;
         };
         config.dial = Arc::clone(dial);
         Ok(Client::connect(config).await?)
