@@ -20,12 +20,13 @@ const FILES: &[(&str, &str)] = files! {
     "index.html" "icon.svg" "style.css" "app.js" "api.js" "command.js" "format.js" "html.js"
     "json.js" "poll.js" "router.js" "site.js" "components/basics.js" "components/chart.js"
     "components/cluster-map.js" "components/dialog.js" "components/finder.js" "components/table.js"
-    "components/verify.js" "pages/access.js" "pages/acls.js" "pages/group.js" "pages/group-tabs.js"
+    "components/verify.js" "pages/access.js" "pages/acls.js" "pages/limits.js"
+    "pages/roles.js" "pages/group.js" "pages/group-tabs.js"
     "pages/groups.js" "pages/login.js" "pages/messages.js" "pages/nodes.js" "pages/overview.js"
     "pages/produce.js" "pages/record.js" "pages/reset.js" "pages/topic.js" "pages/topic-dialogs.js"
     "pages/topics.js" "pages/mirrors.js" "pages/schemas.js" "pages/subject.js" "difference.js"
     "pages/search-form.js" "search.js" "pages/share-group.js" "components/settings.js"
-    "pages/transactions.js" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js"
+    "pages/transactions.js" "pages/audit.js" "sign-on.js" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js"
 };
 
 /// Returns a file. `web_dir` supplies the same files from a disk, for editing them.

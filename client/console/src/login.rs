@@ -1,5 +1,5 @@
 //! Logins. The cluster checks each password. It stays in this process, and the browser gets a
-//! random cookie.
+//! random cookie. The cluster also checks the token of a sign-on before that gets a session here.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -7,23 +7,19 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::HeaderMap;
-use http::header::COOKIE;
-use ring::rand::{SecureRandom as _, SystemRandom};
 use serde::Deserialize;
-use subtle::ConstantTimeEq as _;
 use tokio::time::Instant;
 use waymark_client::{AclOperation, AclResource, ErrorCode};
 
 use crate::failed_logins::{Applicant, FailedLogins};
 use crate::options::{ConsoleOptions, Credentials};
 use crate::response::{ApiError, ApiResult};
+use crate::secrets::{LOGIN_TIME, cookie_values, is_same, random_secret};
 use crate::session::Session;
+use crate::sign_on::{SealedLogin, SignOn};
 
 const MOST_LOGINS: usize = 64;
-const LOGIN_TIME: Duration = Duration::from_secs(12 * 3600);
 /// A login that was not used for so long yields its room to a new one.
 const IDLE_TIME: Duration = Duration::from_secs(300);
 
@@ -34,8 +30,21 @@ pub(crate) enum LoginRequest {
     Token { token: String },
 }
 
+/// The secret by which a request finds its session.
+enum LoginKey {
+    Cookie(String),
+    /// The id within the cookies of a sign-on, from which a lost session is made again.
+    SignOn(String),
+}
+
+impl LoginKey {
+    fn is_of(&self, login: &SealedLogin) -> bool {
+        matches!(self, Self::SignOn(id) if is_same(id, &login.id))
+    }
+}
+
 struct BrowserLogin {
-    cookie: String,
+    key: LoginKey,
     session: Rc<Session>,
     began: Instant,
     used: Cell<Instant>,
@@ -50,16 +59,17 @@ pub(crate) struct Logins {
     token: RefCell<Option<String>>,
     active: RefCell<Vec<BrowserLogin>>,
     failures: RefCell<FailedLogins>,
+    pub(crate) sign_on: Option<SignOn>,
 }
 
-pub(crate) fn random_secret() -> String {
-    let mut bytes = [0; 32];
-    SystemRandom::new().fill(&mut bytes).expect("the system has random bytes");
-    URL_SAFE_NO_PAD.encode(bytes)
-}
-
-fn is_same(secret: &str, given: &str) -> bool {
-    secret.as_bytes().ct_eq(given.as_bytes()).into()
+/// Asks the cluster whose session this is. Every user may, and nobody with a wrong credential.
+async fn principal_of(session: &Session) -> ApiResult<Option<String>> {
+    let admin = session.reader().await?;
+    match admin.test_acls("", AclOperation::Describe, AclResource::Cluster).await {
+        Ok(test) => Ok(Some(test.principal)),
+        Err(error) if error.is(ErrorCode::PermissionDenied) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }
 
 impl Logins {
@@ -71,28 +81,84 @@ impl Logins {
             token: RefCell::new(token),
             active: RefCell::default(),
             failures: RefCell::default(),
+            sign_on: options.sign_on.clone().map(SignOn::new),
         }
     }
 
     fn is_sent(&self, login: &BrowserLogin, headers: &HeaderMap) -> bool {
-        let cookies = headers.get_all(COOKIE).iter().filter_map(|it| it.to_str().ok());
-        let mut pairs =
-            cookies.flat_map(|it| it.split(';')).filter_map(|it| it.trim().split_once('='));
-        pairs.any(|(name, value)| name == self.cookie_name && is_same(&login.cookie, value))
+        let LoginKey::Cookie(cookie) = &login.key else { return false };
+        cookie_values(headers, &self.cookie_name).any(|value| is_same(cookie, value))
     }
 
-    /// Returns the session of the browser that has sent these headers.
-    pub(crate) fn session(&self, headers: &HeaderMap) -> ApiResult<Rc<Session>> {
+    /// Returns the session of a login that `is_wanted`, for a request from this browser.
+    fn find(&self, from: IpAddr, is_wanted: impl Fn(&BrowserLogin) -> bool) -> Option<Rc<Session>> {
         let active = self.active.borrow();
-        let own =
-            active.iter().find(|it| it.began.elapsed() < LOGIN_TIME && self.is_sent(it, headers));
-        let own = own.inspect(|it| it.used.set(Instant::now())).map(|it| &it.session);
-        own.or(self.shared.as_ref())
-            .cloned()
-            .ok_or_else(|| ApiError::unauthenticated("log in first"))
+        let own = active.iter().find(|it| it.began.elapsed() < LOGIN_TIME && is_wanted(it))?;
+        own.used.set(Instant::now());
+        own.session.headers.set_browser(from);
+        Some(Rc::clone(&own.session))
     }
 
-    /// Returns the value of `Set-Cookie`. It names no path, so that it works behind any proxy.
+    /// Returns the session of the browser that has sent these headers, if it has logged in.
+    pub(crate) async fn session(
+        &self,
+        headers: &HeaderMap,
+        from: IpAddr,
+        options: &ConsoleOptions,
+    ) -> ApiResult<Option<Rc<Session>>> {
+        // A login with a password removes these cookies, so a sign-on is the later one.
+        if let Some(sign_on) = &self.sign_on
+            && let Some(login) = sign_on.current(headers).await?
+        {
+            return Box::pin(self.session_of(&login, from, options)).await.map(Some);
+        }
+        Ok(self.find(from, |login| self.is_sent(login, headers)).or_else(|| self.shared.clone()))
+    }
+
+    /// Returns the session of a sign-on, which may have begun at another console.
+    pub(crate) async fn session_of(
+        &self,
+        login: &SealedLogin,
+        from: IpAddr,
+        options: &ConsoleOptions,
+    ) -> ApiResult<Rc<Session>> {
+        let known = || {
+            let session = self.find(from, |known| known.key.is_of(login));
+            session.inspect(|session| session.headers.present(&login.tokens))
+        };
+        if let Some(session) = known() {
+            return Ok(session);
+        }
+        let mut session = Session::new(options.client.clone());
+        session.headers.present(&login.tokens);
+        session.headers.set_browser(from);
+        session.user = principal_of(&session).await?;
+        // A page sends several requests at once.
+        known().map_or_else(|| self.admit(LoginKey::SignOn(login.id.clone()), session), Ok)
+    }
+
+    fn admit(&self, key: LoginKey, session: Session) -> ApiResult<Rc<Session>> {
+        let (session, now) = (Rc::new(session), Instant::now());
+        let mut active = self.active.borrow_mut();
+        if active.len() >= MOST_LOGINS {
+            let replaceable = replaceable_login(&active, session.user.as_deref());
+            let full = || {
+                ApiError::busy(format!(
+                    "this console has {MOST_LOGINS} logins in use: try another node's"
+                ))
+            };
+            active.swap_remove(replaceable.ok_or_else(full)?);
+        }
+        active.push(BrowserLogin {
+            key,
+            session: Rc::clone(&session),
+            began: now,
+            used: now.into(),
+        });
+        Ok(session)
+    }
+
+    /// Returns the new cookie, as `NAME=VALUE`.
     pub(crate) async fn log_in(
         &self,
         request: LoginRequest,
@@ -104,27 +170,21 @@ impl Logins {
             LoginRequest::Token { .. } => "",
         };
         let attempt = self.failures.borrow_mut().begin_attempt(Applicant::new(from, name))?;
-        let checked = self.check(request, options).await;
+        let checked = self.check(request, from, options).await;
         if !checked.as_ref().is_err_and(|error| error.status.is_client_error()) {
             self.failures.borrow_mut().forgive(attempt, checked.is_ok());
         }
-        let (session, cookie, now) = (Rc::new(checked?), random_secret(), Instant::now());
-        let mut active = self.active.borrow_mut();
-        if active.len() >= MOST_LOGINS {
-            let replaceable = replaceable_login(&active, session.user.as_deref());
-            let full = || {
-                ApiError::busy(format!(
-                    "this console has {MOST_LOGINS} logins in use: try another node's"
-                ))
-            };
-            active.swap_remove(replaceable.ok_or_else(full)?);
-        }
-        let header = format!("{}={cookie}; HttpOnly; SameSite=Strict", self.cookie_name);
-        active.push(BrowserLogin { cookie, session, began: now, used: Cell::new(now) });
-        Ok(header)
+        let cookie = random_secret();
+        self.admit(LoginKey::Cookie(cookie.clone()), checked?)?;
+        Ok(format!("{}={cookie}", self.cookie_name))
     }
 
-    async fn check(&self, request: LoginRequest, options: &ConsoleOptions) -> ApiResult<Session> {
+    async fn check(
+        &self,
+        request: LoginRequest,
+        from: IpAddr,
+        options: &ConsoleOptions,
+    ) -> ApiResult<Session> {
         let mut settings = options.client.clone();
         match (request, options.credentials) {
             (LoginRequest::Token { token }, _) => {
@@ -144,14 +204,8 @@ impl Logins {
                 ];
                 settings.extend(login.map(|(key, value)| (key.to_owned(), value)));
                 let mut session = Session::new(settings);
-                // Every user may make this call, and none without the right password.
-                let admin = session.reader().await?;
-                let test = admin.test_acls("", AclOperation::Describe, AclResource::Cluster).await;
-                session.user = Some(match test {
-                    Ok(test) => test.principal,
-                    Err(error) if error.is(ErrorCode::PermissionDenied) => format!("User:{user}"),
-                    Err(error) => return Err(error.into()),
-                });
+                session.headers.set_browser(from);
+                session.user = principal_of(&session).await?.or(Some(format!("User:{user}")));
                 Ok(session)
             }
             _ => Err(ApiError::unauthenticated("this console takes no such name and password")),
@@ -162,10 +216,16 @@ impl Logins {
         self.active.borrow_mut().retain(|it| !self.is_sent(it, headers));
     }
 
+    pub(crate) fn forget(&self, login: &SealedLogin) {
+        self.active.borrow_mut().retain(|known| !known.key.is_of(login));
+    }
+
     /// Frees what nobody uses any more.
     pub(crate) fn sweep(&self) {
         let mut active = self.active.borrow_mut();
+        let can_return = |login: &BrowserLogin| matches!(login.key, LoginKey::SignOn(_));
         active.retain(|it| it.began.elapsed() < LOGIN_TIME);
+        active.retain(|login| !can_return(login) || login.used.get().elapsed() < IDLE_TIME);
         active
             .iter()
             .map(|it| &it.session)
@@ -196,6 +256,8 @@ fn replaceable_login(active: &[BrowserLogin], newcomer: Option<&str>) -> Option<
 
 #[cfg(test)]
 mod tests {
+    use http::header::COOKIE;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -205,7 +267,8 @@ mod tests {
             let mut session = Session::new(Vec::new());
             session.user = Some(user.to_owned());
             let (session, began) = (Rc::new(session), Instant::now());
-            active.push(BrowserLogin { cookie: String::new(), session, began, used: began.into() });
+            let key = LoginKey::Cookie(String::new());
+            active.push(BrowserLogin { key, session, began, used: began.into() });
             tokio::time::advance(Duration::from_secs(1)).await;
         }
         assert_eq!(replaceable_login(&active, Some("new")), Some(1));
@@ -228,11 +291,14 @@ mod tests {
                 &options,
             )
         };
-        assert!(with("u").await.is_err() && logins.session(&HeaderMap::new()).is_err());
+        let is_in = async |headers: &HeaderMap| {
+            logins.session(headers, [127, 0, 0, 1].into(), &options).await.unwrap().is_some()
+        };
+        assert!(with("u").await.is_err() && !is_in(&HeaderMap::new()).await);
         let headers =
             HeaderMap::from_iter([(COOKIE, with("t").await.unwrap().try_into().unwrap())]);
-        assert!(with("t").await.is_err() && logins.session(&headers).is_ok());
+        assert!(with("t").await.is_err() && is_in(&headers).await);
         tokio::time::advance(LOGIN_TIME).await;
-        assert!(logins.session(&headers).is_err());
+        assert!(!is_in(&headers).await);
     }
 }

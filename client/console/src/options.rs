@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use waymark_client::oidc::OidcSettings;
+
 /// Whose rights the console's calls have.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -9,7 +11,7 @@ pub enum Credentials {
     /// Nobody's: the cluster has no authentication, and the console shows no login.
     #[default]
     None,
-    /// Each user logs in with a name and a password of the cluster.
+    /// Each user logs in with a name and a password of the cluster, or by single sign-on.
     Passwords,
     /// Those in [`ConsoleOptions::client`]. A token in the console's URL admits one browser.
     Own,
@@ -25,6 +27,10 @@ pub struct ConsoleOptions {
     pub client: Vec<(String, String)>,
     /// Whose rights its calls have.
     pub credentials: Credentials,
+    /// The provider at which users can sign in, with [`Credentials::Passwords`].
+    pub sign_on: Option<OidcSettings>,
+    /// The addresses or networks of proxies whose `X-Forwarded-For` names the browser.
+    pub trusted_proxies: Vec<String>,
     /// The directory with `tls.crt` and `tls.key`, for HTTPS outside loopback.
     pub certificate_dir: Option<PathBuf>,
     /// Whether it refuses changes. `None` allows them after a login, or else on loopback without

@@ -38,6 +38,17 @@ pub(crate) fn check_host(headers: &HeaderMap, options: &ConsoleOptions) -> ApiRe
         .advising("If that is its name, add it to console.hosts, or to --host of waymark console."))
 }
 
+/// Returns whether the `host:port` of a URL is that of the console's pages.
+pub(crate) fn is_own_authority(
+    authority: &str,
+    headers: &HeaderMap,
+    options: &ConsoleOptions,
+) -> bool {
+    // A proxy may send its own idea of the host.
+    header(headers, HOST.as_str()).is_some_and(|host| host.eq_ignore_ascii_case(authority))
+        || host_of(authority).is_some_and(|host| is_among(&options.hosts, &host))
+}
+
 /// Checks that a call comes from the console's own page, or from a program that is no browser.
 pub(crate) fn check_origin(
     method: &Method,
@@ -47,10 +58,7 @@ pub(crate) fn check_origin(
     let is_own_site =
         header(headers, "sec-fetch-site").is_none_or(|it| ["same-origin", "none"].contains(&it));
     let is_own_origin = header(headers, ORIGIN.as_str()).is_none_or(|origin| {
-        let authority = origin.split_once("://").unwrap_or_default().1;
-        // A proxy may send its own idea of the host.
-        header(headers, HOST.as_str()).is_some_and(|host| host.eq_ignore_ascii_case(authority))
-            || host_of(authority).is_some_and(|host| is_among(&options.hosts, &host))
+        is_own_authority(origin.split_once("://").unwrap_or_default().1, headers, options)
     });
     if !is_own_site || !is_own_origin {
         let refusal =

@@ -6,9 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{
-    CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ORIGIN, SET_COOKIE,
-};
+use http::header::{CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited, StreamBody};
@@ -24,8 +22,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use crate::api::{self, ApiCall, Site};
 use crate::assets;
 use crate::login::Logins;
+use crate::login_routes::{LOGIN_ROUTES, LoginCall};
 use crate::mask::Mask;
 use crate::options::Credentials;
+use crate::proxies::TrustedProxies;
 use crate::request_checks::{check_host, check_origin};
 use crate::response::{ApiError, ApiResult, HttpResponse, of_json};
 use crate::search::export::ExportFormat;
@@ -49,6 +49,7 @@ const HEADERS: [(&str, &str); 4] = [
 pub(crate) struct Routes {
     site: Rc<Site>,
     logins: Logins,
+    proxies: TrustedProxies,
     searches: StreamLimit,
     tails: StreamLimit,
 }
@@ -74,18 +75,19 @@ async fn read_body(body: Incoming) -> ApiResult<Bytes> {
 }
 
 impl Routes {
-    pub(crate) fn new(site: Site, logins: Logins) -> Self {
+    pub(crate) fn new(site: Site, logins: Logins, proxies: TrustedProxies) -> Self {
         let searches = StreamLimit::new("searches", MOST_SEARCHES);
         let tails = StreamLimit::new("live tails", MOST_TAILS);
-        Self { site: Rc::new(site), logins, searches, tails }
+        Self { site: Rc::new(site), logins, proxies, searches, tails }
     }
 
     pub(crate) fn sweep(&self) {
         self.logins.sweep();
     }
 
-    pub(crate) async fn answer(&self, request: Request<Incoming>, from: IpAddr) -> HttpResponse {
+    pub(crate) async fn answer(&self, request: Request<Incoming>, peer: IpAddr) -> HttpResponse {
         let (head, body) = request.into_parts();
+        let from = self.proxies.browser(peer, &head.headers);
         let mut response = self.route(&head, body, from).await.unwrap_or_else(|error| {
             // The cluster no longer takes the password.
             if error.status == StatusCode::UNAUTHORIZED {
@@ -117,17 +119,17 @@ impl Routes {
         };
         check_origin(&head.method, &head.headers, options)?;
         let body = if is_post { Some(read_body(body).await?) } else { None };
+        let (logins, headers) = (&self.logins, &head.headers);
         match (path, &body) {
-            ("console", None) => return Ok(of_json(&self.describe(head))),
-            ("login", Some(body)) => return self.log_in(head, body, from).await,
-            ("logout", Some(_)) => {
-                self.logins.log_out(&head.headers);
-                return Ok(of_json(&json!({})));
+            ("console", None) => return Ok(of_json(&Box::pin(self.describe(head, from)).await?)),
+            (_, Some(body)) if LOGIN_ROUTES.contains(&path) => {
+                return Ok(LoginCall { logins, options, headers, body, from }.answer(path).await);
             }
             _ => {}
         }
-        let (session, query) =
-            (self.logins.session(&head.headers)?, head.uri.query().unwrap_or_default());
+        let session = Box::pin(logins.session(headers, from, options)).await?;
+        let session = session.ok_or_else(|| ApiError::unauthenticated("log in first"))?;
+        let query = head.uri.query().unwrap_or_default();
         let call = ApiCall { site: Rc::clone(&self.site), session, query: query.to_owned(), body };
         match (path, is_post) {
             ("records/export", false) => self.export(call).await,
@@ -148,37 +150,26 @@ impl Routes {
     }
 
     /// Says what a page must know before its first call. A stranger learns only how to log in.
-    fn describe(&self, head: &Parts) -> Value {
+    async fn describe(&self, head: &Parts, from: IpAddr) -> ApiResult<Value> {
         let Site { options, mask, is_read_only } = &*self.site;
         let login = match options.credentials {
             Credentials::None => "none",
             Credentials::Passwords => "password",
             Credentials::Own => "token",
         };
-        if self.logins.session(&head.headers).is_err() {
-            return json!({ "login": login, "logged_in": false, "label": options.label });
+        let (label, sign_on) = (&options.label, options.sign_on.is_some());
+        let stranger = |cause: Option<ApiError>| json!({ "login": login, "sign_on": sign_on, "logged_in": false, "label": label, "cause": cause });
+        match self.logins.session(&head.headers, from, options).await {
+            Ok(Some(_)) => {}
+            Ok(None) => return Ok(stranger(None)),
+            Err(error) if error.status == StatusCode::PRECONDITION_REQUIRED => return Err(error),
+            Err(error) => return Ok(stranger(Some(error))),
         }
-        json!({
-            "login": login, "logged_in": true, "label": options.label, "read_only": is_read_only,
+        Ok(json!({
+            "login": login, "sign_on": sign_on, "logged_in": true, "label": label, "read_only": is_read_only,
             "show_records": !matches!(mask, Mask::Everything), "masks": matches!(mask, Mask::Fields(_)),
             "bootstrap": options.client_setting("bootstrap.servers"), "version": env!("CARGO_PKG_VERSION"),
-        })
-    }
-
-    async fn log_in(&self, head: &Parts, body: &[u8], from: IpAddr) -> ApiResult<HttpResponse> {
-        // The parser's error could quote the password.
-        let request = serde_json::from_slice(body)
-            .map_err(|_| ApiError::invalid("give a user and a password"))?;
-        let cookie = Box::pin(self.logins.log_in(request, from, &self.site.options)).await?;
-        let is_proxied =
-            head.headers.get(ORIGIN).is_some_and(|it| it.as_bytes().starts_with(b"https:"));
-        let secure =
-            if is_proxied || self.site.options.certificate_dir.is_some() { "; Secure" } else { "" };
-        let mut response = of_json(&json!({}));
-        response
-            .headers_mut()
-            .extend(HeaderValue::try_from(cookie + secure).map(|it| (SET_COOKIE, it)));
-        Ok(response)
+        }))
     }
 
     /// Answers with lines of JSON, until the work ends or the browser goes away.

@@ -23,10 +23,12 @@ use tokio_rustls::TlsAcceptor;
 use waymark_proto::tls::{TlsError, provider, read_key_pair};
 
 use crate::api::Site;
-use crate::login::{Logins, random_secret};
+use crate::login::Logins;
 use crate::mask::Mask;
 use crate::options::{ConsoleOptions, Credentials};
+use crate::proxies::TrustedProxies;
 use crate::routes::Routes;
+use crate::secrets::random_secret;
 
 const MOST_CONNECTIONS: usize = 64;
 /// A connection ends if it sends no request for so long.
@@ -71,6 +73,9 @@ impl Console {
         let is_local = address.ip().is_loopback();
         options.certificate_dir.take_if(|_| is_local);
         check_protection(&options, is_local)?;
+        check_sign_on(&options).map_err(ConsoleError::Settings)?;
+        let proxies =
+            TrustedProxies::new(&options.trusted_proxies).map_err(ConsoleError::Settings)?;
         let https = options.certificate_dir.clone().map(Https::open).transpose()?;
         let mask = Mask::new(options.hides_records, &options.mask);
         let mask = mask.map_err(|error| ConsoleError::Settings(format!("the mask: {error}")))?;
@@ -91,7 +96,7 @@ impl Console {
             move || {
                 yield_to_the_node();
                 let logins = Logins::new(&options, address.port(), token);
-                let routes = Routes::new(Site { options, mask, is_read_only }, logins);
+                let routes = Routes::new(Site { options, mask, is_read_only }, logins, proxies);
                 LocalSet::new()
                     .block_on(&runtime, serve(listener, https.map(Rc::new), Rc::new(routes)));
             },
@@ -117,6 +122,17 @@ fn check_protection(options: &ConsoleOptions, is_local: bool) -> Result<(), Cons
         _ => return Ok(()),
     };
     Err(ConsoleError::Settings(why.to_owned()))
+}
+
+/// Asks the provider nothing, so a console starts while that is down.
+fn check_sign_on(options: &ConsoleOptions) -> Result<(), String> {
+    let Some(settings) = &options.sign_on else { return Ok(()) };
+    if options.credentials != Credentials::Passwords {
+        let why = "single sign-on needs TLS to the cluster, and no credential of the console's \
+                   own: set security.protocol=SSL, and leave certificate, password and token out";
+        return Err(why.to_owned());
+    }
+    settings.check().and_then(|()| settings.read_secret()).map(drop).map_err(|why| why.to_string())
 }
 
 /// Lets the node's threads run first. Only on Linux does a thread have a priority of its own.

@@ -10,9 +10,11 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use tokio::sync::OnceCell;
 use waymark_client::cli::reading::SchemaCache;
+use waymark_client::cli::{Exit, client_config};
+use waymark_client::oidc::LoginHeaders;
 use waymark_client::{
-    Admin, Client, ClientConfig, ClusterLayout, GroupFilter, GroupLag, GroupListing,
-    PartitionStatus, SubjectListings, TopicListing,
+    Admin, Client, ClusterLayout, GroupFilter, GroupLag, GroupListing, PartitionStatus,
+    SubjectListings, TopicListing,
 };
 
 use crate::cache::Cached;
@@ -72,8 +74,10 @@ pub(crate) struct ListedGroups {
 
 /// The settings have a password, so this type has no `Debug`.
 pub(crate) struct Session {
-    /// The principal that has logged in with a password. Limits count by it.
+    /// The principal that has logged in. Limits count by it.
     pub(crate) user: Option<String>,
+    /// The token of a sign-on, and the browser's address.
+    pub(crate) headers: Arc<LoginHeaders>,
     /// The client's settings, by Kafka's names.
     settings: Vec<(String, String)>,
     reader: OnceCell<Client>,
@@ -95,6 +99,7 @@ impl Session {
         let (topics, groups, layout) = Default::default();
         Self {
             user: None,
+            headers: Arc::default(),
             settings,
             reader: OnceCell::new(),
             addresses: RefCell::default(),
@@ -107,8 +112,13 @@ impl Session {
     }
 
     async fn connect(&self, attempt: Duration, whole: Duration) -> ApiResult<Client> {
-        let config = ClientConfig::from_map(self.settings.iter().cloned());
-        let mut config = config.map_err(|error| ApiError::invalid(error.to_string()))?;
+        let config = Box::pin(client_config(self.settings.clone())).await;
+        let mut config = config.map_err(|failure| match failure.exit() {
+            Exit::Unusable => ApiError::invalid(failure.to_string()),
+            // The login of `waymark login` has ended, which no login here can mend.
+            _ => ApiError::forbidden("UNAUTHENTICATED", failure.to_string()),
+        })?;
+        config.dial = self.headers.added_to(config.dial);
         config.bootstrap.extend(self.addresses.borrow().iter().cloned());
         let config =
             config.client_id("waymark-console").request_timeout(attempt).default_api_timeout(whole);

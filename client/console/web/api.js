@@ -29,18 +29,47 @@ export function asApiError(error) {
   return new ApiError(400, { code: 'INVALID_ARGUMENT', class: 'rejected', message, advice: '' });
 }
 
+/** @param {unknown} body @returns {RequestInit} */
+const withBody = (body) => ({ method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+
+/** The server has done nothing, because the token of a sign-on must be renewed first. */
+const RENEWAL_DUE = 428;
+
+/** @param {string} route @param {RequestInit} init */
+const send = (route, init) => fetch(`api/v1/${route}`, init).catch(() => null);
+
+/**
+ * Sends a request that replaces the cookies of a sign-on. All tabs share them, and a provider may
+ * take each refresh token only once, so these requests go one at a time and outlive their tab.
+ * @param {string} route
+ */
+const sendInTurn = (route) => navigator.locks.request('waymark-login', () => send(route, { ...withBody({}), keepalive: true }));
+
+/** @param {string} route @param {RequestInit} init */
+async function sendRenewing(route, init) {
+  // Browsers have no locks without HTTPS or loopback, and there no sign-on either.
+  if (!navigator.locks) return send(route, init);
+  if (route === 'logout') return sendInTurn(route);
+  const response = await send(route, { ...init, headers: { ...init.headers, 'waymark-renews': 'true' } });
+  if (response?.status !== RENEWAL_DUE) return response;
+  const renewal = await sendInTurn('renewal');
+  if (renewal?.status === 401) updateSite({ loginFailure: await renewal.json().catch(() => null) });
+  else if (!renewal?.ok) return renewal;
+  return send(route, init);
+}
+
 /** @param {string} route @param {RequestInit} init */
 async function request(route, init) {
   const advice = init.method ? 'It is unknown whether the request took effect.' : '';
   const silence = { code: 'UNAVAILABLE', class: init.method ? 'ambiguous' : 'retryable', message: 'the console does not answer', advice };
-  const response = await fetch(`api/v1/${route}`, init).catch(() => null);
+  const response = await sendRenewing(route, init);
   if (response?.ok) return response;
-  if (response?.status === 401 && route !== 'login') updateSite({ info: { ...site.info, logged_in: false }, dialog: null });
-  throw new ApiError(response?.status ?? 0, (await response?.json().catch(() => null)) ?? silence);
+  const failure = (await response?.json().catch(() => null)) ?? silence;
+  if (response?.status === 401 && site.info.logged_in) {
+    updateSite({ info: { ...site.info, logged_in: false, cause: site.info.sign_on ? failure : null }, dialog: null });
+  }
+  throw new ApiError(response?.status ?? 0, failure);
 }
-
-/** @param {unknown} body @returns {RequestInit} */
-const withBody = (body) => ({ method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
 
 /** @param {string} route @param {Params} [params] @param {AbortSignal} [signal] */
 export const get = async (route, params = {}, signal) => (await request(route + query(params), { signal })).json();

@@ -7,6 +7,8 @@ const NOTICE_MS = 5000;
 export const site = {
   /** @type {ConsoleInfo} */
   info: { login: 'none', logged_in: false, label: '' },
+  /** @type {Maybe<Failure>} Why the last sign-on has failed or ended. */
+  loginFailure: null,
   paused: false,
   utc: localStorage.getItem('waymark-utc') === 'true',
   /** Rises with each change of the cluster that this tab makes, so that every poll asks at once. */

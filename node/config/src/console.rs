@@ -1,7 +1,10 @@
 //! Declares the settings of the web console, and says where it listens.
 
+use std::net::IpAddr;
+
 use super::Config;
 use super::section::{Legal, OFF, any_text, either, is_address, section};
+use super::security::TlsUse;
 use super::value::Value;
 
 const AUTO: &str = "auto";
@@ -41,6 +44,18 @@ fn names(words: &str, forbidden: &'static [char]) -> Legal<Vec<String>> {
     Legal { words: words.to_owned(), holds: Box::new(move |all| all.iter().all(is_legal)) }
 }
 
+fn networks() -> Legal<Vec<String>> {
+    let is_network = |text: &String| {
+        let (address, prefix) = text.split_once('/').unwrap_or((text, "0"));
+        let most = address.parse().map(|address: IpAddr| if address.is_ipv4() { 32 } else { 128 });
+        most.is_ok_and(|most| prefix.parse().is_ok_and(|prefix: u8| prefix <= most))
+    };
+    Legal {
+        words: "a list of addresses or networks, such as [\"10.0.0.0/8\"]".to_owned(),
+        holds: Box::new(move |all| all.iter().all(is_network)),
+    }
+}
+
 section! {
     /// The web console, which shows the whole cluster. docs/console.md is the guide.
     ConsoleSection = "console" {
@@ -58,6 +73,17 @@ section! {
         mask: Vec<String> = Vec::new(), names("a list of paths, such as [\"*.iban\"]", &[',']);
         /// A name such as "production", shown in the header and in every confirmation.
         label: String = String::new(), any_text();
+        /// Proxies whose header X-Forwarded-For names the browser, for the audit and for the delay
+        /// of wrong passwords.
+        trusted_proxies: Vec<String> = Vec::new(), networks();
+        /// The console's client id at `auth.oidc_issuer`, for single sign-on. Empty: none.
+        oidc_client_id: String = String::new(), any_text();
+        /// File with that client's secret. Empty: it is a public client.
+        oidc_client_secret_file: String = String::new(), any_text();
+        /// Scopes to ask for, separated by spaces. Empty: `openid profile offline_access`.
+        oidc_scope: String = String::new(), any_text();
+        /// Further parameters of a sign-on, as in a URL, such as "audience=waymark&prompt=login".
+        oidc_parameters: String = String::new(), any_text();
     }
 }
 
@@ -70,6 +96,23 @@ impl ConsoleSection {
 }
 
 impl Config {
+    /// Returns why the settings of single sign-on cannot work, if they cannot.
+    pub(super) fn sign_on_contradiction(&self) -> Option<String> {
+        let own = &self.console;
+        let further = [&own.oidc_client_secret_file, &own.oidc_scope, &own.oidc_parameters];
+        let why = if own.oidc_client_id.is_empty() {
+            let is_begun = further.iter().any(|setting| !setting.is_empty());
+            is_begun.then_some("the settings console.oidc_* need console.oidc_client_id")?
+        } else if self.auth.oidc_issuer.is_empty() {
+            "console.oidc_client_id needs auth.oidc_issuer, or no node would take the tokens"
+        } else if self.tls.in_effect(self.tls.client) == TlsUse::Off {
+            "console.oidc_client_id needs TLS at listen.client: set tls.dir"
+        } else {
+            return None;
+        };
+        Some(why.to_owned())
+    }
+
     /// Returns the address of the console, unless it is off. `auto` yields to every other use of
     /// its port: those listeners open later, and would then fail.
     #[must_use]
@@ -103,6 +146,16 @@ mod tests {
         assert_eq!(address("[node]\nid = 2\n[cluster]\nseeds = ['127.0.0.1:7301']"), None);
         assert_eq!(address("[console]\naddress = 'off'"), None);
         assert_eq!(address("[console]\naddress = 'a:1'").as_deref(), Some("a:1"));
+    }
+
+    #[test]
+    fn settings_of_single_sign_on_that_cannot_work_are_refused() {
+        let why = |text: &str| Config::parse(text, []).unwrap_err().to_string();
+        assert!(why("console.oidc_scope = 'a'").contains("need console.oidc_client_id"));
+        assert!(why("console.oidc_client_id = 'a'").contains("needs auth.oidc_issuer"));
+        let auth = "auth = { oidc_issuer = 'a', oidc_audience = 'a', oidc_jwks_url = 'https://a' }";
+        assert!(why(&format!("console.oidc_client_id = 'a'\n{auth}")).contains("needs TLS"));
+        assert!(why("console.trusted_proxies = ['10.0.0.0/33']").contains("networks"));
     }
 
     #[test]

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
 use serde_json::json;
-use waymark_client::cli::{Exit, HostCommand, OutputFormat};
+use waymark_client::cli::{HostCommand, OutputFormat, client_config, finish_renewal};
+use waymark_client::oidc::OidcSettings;
 use waymark_console::{Console, ConsoleError, ConsoleOptions, Credentials};
 use waymark_node::config::{AuthMode, Config, TlsUse, reached_from_here};
 
@@ -41,6 +42,62 @@ pub(crate) struct ConsoleArguments {
     /// Serve the pages from this directory, to edit them without a build.
     #[arg(long, value_name = "DIR")]
     web_dir: Option<PathBuf>,
+    /// Address or network of a proxy whose X-Forwarded-For names the browser.
+    #[arg(long = "trusted-proxy", value_name = "NETWORK")]
+    trusted_proxies: Vec<String>,
+    /// Offer single sign-on at this OIDC provider, whose tokens the nodes take.
+    #[arg(long, value_name = "URL", requires = "oidc_client_id")]
+    oidc_issuer: Option<String>,
+    /// The console's client id at that provider.
+    #[arg(long, value_name = "ID", requires = "oidc_issuer")]
+    oidc_client_id: Option<String>,
+    /// File with that client's secret; without it, the client is public.
+    #[arg(long, value_name = "FILE", requires = "oidc_issuer")]
+    oidc_client_secret_file: Option<PathBuf>,
+    /// File with the provider's CAs [default: those of the system].
+    #[arg(long, value_name = "FILE", requires = "oidc_issuer")]
+    oidc_ca_file: Option<PathBuf>,
+    /// Scopes to ask for [default: `openid profile offline_access`].
+    #[arg(long, value_name = "SCOPES", requires = "oidc_issuer")]
+    oidc_scope: Option<String>,
+    /// Further parameters of a sign-on, such as 'audience=waymark&prompt=login'.
+    #[arg(long, value_name = "QUERY", requires = "oidc_issuer")]
+    oidc_parameters: Option<String>,
+}
+
+impl ConsoleArguments {
+    fn sign_on(&self) -> Option<OidcSettings> {
+        let mut settings = OidcSettings::default();
+        (settings.issuer, settings.client_id) =
+            (self.oidc_issuer.clone()?, self.oidc_client_id.clone()?);
+        (settings.secret_file, settings.ca_file) =
+            (self.oidc_client_secret_file.clone(), self.oidc_ca_file.clone());
+        settings.scope = self.oidc_scope.clone().unwrap_or_default();
+        settings.parameters = self.oidc_parameters.clone().unwrap_or_default();
+        Some(settings)
+    }
+
+    fn into_options(self, client: Vec<(String, String)>) -> ConsoleOptions {
+        let mut options = ConsoleOptions::default();
+        (options.client, options.sign_on) = (client, self.sign_on());
+        let protocol = options.client_setting("security.protocol").unwrap_or("PLAINTEXT");
+        let has_credential = protocol.eq_ignore_ascii_case("SASL_SSL")
+            || ["ssl.certificate.location", "oidc.issuer"]
+                .iter()
+                .any(|key| options.client_setting(key).is_some());
+        options.credentials = match !protocol.eq_ignore_ascii_case("PLAINTEXT") {
+            true if has_credential => Credentials::Own,
+            true => Credentials::Passwords,
+            false => Credentials::None,
+        };
+        options.address = self.listen.unwrap_or_else(|| "127.0.0.1:7301".to_owned());
+        (options.read_only, options.hosts, options.mask) = (self.read_only, self.hosts, self.mask);
+        (options.hides_records, options.label) =
+            (self.hide_records, self.label.unwrap_or_default());
+        (options.certificate_dir, options.web_dir) = (self.tls_dir, self.web_dir);
+        options.trusted_proxies = self.trusted_proxies;
+        options
+    }
 }
 
 /// Gives the command the options that all client commands share.
@@ -53,32 +110,15 @@ pub(super) fn run(
     matches: &ArgMatches,
 ) -> Result<ExitCode, CommandFailure> {
     let (output, client) = HostCommand::settings(matches);
-    if let Err(error) = waymark_client::ClientConfig::from_map(client.iter().cloned()) {
-        print_note!("error: setting {error}");
-        return Ok(Exit::Unusable.into());
+    let check = async { Ok::<_, CommandFailure>(client_config(client.clone()).await.map(drop)) };
+    if let Err(failure) = run_async(1, Box::pin(check))? {
+        print_note!("error: {failure}");
+        return Ok(failure.exit_code());
     }
-    let mut options = ConsoleOptions::default();
-    options.client = client;
-    let has = |key| options.client_setting(key).is_some();
-    let has_tls = options
-        .client_setting("security.protocol")
-        .is_some_and(|it| !it.eq_ignore_ascii_case("PLAINTEXT"));
-    let has_login = options
-        .client_setting("security.protocol")
-        .is_some_and(|it| it.eq_ignore_ascii_case("SASL_SSL"));
-    options.credentials = match has_tls {
-        true if has_login || has("ssl.certificate.location") => Credentials::Own,
-        true => Credentials::Passwords,
-        false => Credentials::None,
-    };
-    options.address = arguments.listen.clone().unwrap_or_else(|| "127.0.0.1:7301".to_owned());
-    (options.read_only, options.hosts, options.mask) =
-        (arguments.read_only, arguments.hosts, arguments.mask);
-    (options.hides_records, options.label) =
-        (arguments.hide_records, arguments.label.unwrap_or_default());
-    (options.certificate_dir, options.web_dir) = (arguments.tls_dir, arguments.web_dir);
+    let may_move = arguments.listen.is_none();
+    let mut options = arguments.into_options(client);
     let started = match Console::start(options.clone()) {
-        Err(ConsoleError::Listen(_)) if arguments.listen.is_none() => {
+        Err(ConsoleError::Listen(_)) if may_move => {
             "127.0.0.1:0".clone_into(&mut options.address);
             Console::start(options.clone())
         }
@@ -105,6 +145,7 @@ pub(super) fn run(
             () = asked_to_stop => {}
             () = warned => {}
         }
+        finish_renewal().await;
         Ok(ExitCode::SUCCESS)
     })
 }
@@ -129,12 +170,15 @@ fn options_of(config: &Config, address: &str) -> ConsoleOptions {
     let bootstrap: Vec<String> = nodes.iter().map(|it| reached_from_here(&it.client)).collect();
     let mut options = ConsoleOptions::default();
     options.client.push(("bootstrap.servers".to_owned(), bootstrap.join(",")));
+    (options.sign_on, options.trusted_proxies) =
+        (sign_on_of(config), section.trusted_proxies.clone());
     let shown_dir =
         [&tls.public_dir, &tls.dir].into_iter().find(|dir| !dir.is_empty()).map(PathBuf::from);
     let client_tls = tls.in_effect(tls.client);
     if client_tls != TlsUse::Off {
         let takes_anybody = client_tls == TlsUse::Optional || tls.allow_anonymous;
-        let needs_login = config.auth.mode != AuthMode::Open || !takes_anybody;
+        let needs_login =
+            config.auth.mode != AuthMode::Open || !takes_anybody || options.sign_on.is_some();
         options.credentials = if needs_login { Credentials::Passwords } else { Credentials::None };
         if needs_login || client_tls == TlsUse::Required {
             options.client.push(("security.protocol".to_owned(), "SSL".to_owned()));
@@ -150,6 +194,19 @@ fn options_of(config: &Config, address: &str) -> ConsoleOptions {
         (section.read_only.0, section.hosts.clone(), section.mask.clone());
     (options.hides_records, options.label) = (!section.show_records, section.label.clone());
     options
+}
+
+fn sign_on_of(config: &Config) -> Option<OidcSettings> {
+    let (section, auth) = (&config.console, &config.auth);
+    let file = |path: &String| Some(path).filter(|path| !path.is_empty()).map(PathBuf::from);
+    let mut settings = OidcSettings::default();
+    (settings.issuer, settings.client_id) =
+        (auth.oidc_issuer.clone(), section.oidc_client_id.clone());
+    (settings.secret_file, settings.ca_file) =
+        (file(&section.oidc_client_secret_file), file(&auth.oidc_ca_file));
+    (settings.scope, settings.parameters) =
+        (section.oidc_scope.clone(), section.oidc_parameters.clone());
+    Some(settings).filter(|settings| !settings.client_id.is_empty())
 }
 
 /// Returns the CAs of the certificate that clients see; `None` stands for those of the system.
