@@ -67,18 +67,25 @@ fn split_value(der: &[u8]) -> (&[u8], &[u8]) {
 /// Copies a holder's folder, with the other valid form of its certificate's signature: ECDSA
 /// accepts `n - s` wherever it accepts `s`.
 fn with_other_signature(holder: &Path) -> PathBuf {
-    const ORDER: (u128, u128) =
-        (0xffff_ffff_0000_0000_ffff_ffff_ffff_ffff, 0xbce6_faad_a717_9e84_f3b9_cac2_fc63_2551);
+    /// The order of the CA's curve, P-384.
+    const ORDER: [u128; 3] = [
+        u128::MAX,
+        0xffff_ffff_ffff_ffff_c763_4d81_f437_2ddf,
+        0x581a_0db2_48b0_a77a_ecec_196a_ccc5_2973,
+    ];
     let der = read_certificates(&holder.join("tls.crt")).unwrap().swap_remove(0);
     let (body, _) = split_value(&der);
     let bits = split_value(split_value(body).1).1;
     let (pair, _) = split_value(&split_value(bits).0[1..]);
     let (_, second) = split_value(pair);
-    let padded = [&[0; 32], split_value(second).0].concat();
-    let half = |end: usize| u128::from_be_bytes(padded[end - 16..end].try_into().unwrap());
-    let (low, borrows) = ORDER.1.overflowing_sub(half(padded.len()));
-    let high = ORDER.0 - half(padded.len() - 16) - u128::from(borrows);
-    let mut other = [&[0][..], &high.to_be_bytes(), &low.to_be_bytes()].concat();
+    let padded = [&[0; 48], split_value(second).0].concat();
+    let (mut other, mut borrows) = (Vec::new(), false);
+    for (order, part) in ORDER.into_iter().rev().zip(padded.rchunks(16)) {
+        let part = u128::from_be_bytes(part.try_into().unwrap());
+        let (difference, is_below) = order.overflowing_sub(part + u128::from(borrows));
+        (other, borrows) = ([&difference.to_be_bytes()[..], &other].concat(), is_below);
+    }
+    other.insert(0, 0);
     while other[0] == 0 && other[1] < 0x80 {
         other.remove(0);
     }

@@ -6,8 +6,8 @@ use proptest::prelude::*;
 use waymark_node_base::mutants;
 use waymark_proto::tls::CertificateId;
 
-use super::revoked_certificates::MAX_REVOKED;
-use super::{
+use crate::access::revoked_certificates::MAX_REVOKED;
+use crate::access::{
     AccessChange, AccessState, CertificateChange, CertificateRevocation, Credential, Credentials,
     KeptPassword, Mechanism, OldPasswordChange,
 };
