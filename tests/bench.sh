@@ -156,22 +156,31 @@ measure() {
     echo "$(usage)→ $(bench throughput --secs 5 | tr '\n' ' ')→ $(usage)" | say "$1:"
 }
 
-# Open, with TLS everywhere, and with 10,000 ACLs of the user too. They take turns, because the machine's speed changes.
+# Open, with TLS everywhere, with 10,000 ACLs of the user too, and with those of a role, limits and the audit topic.
+# They take turns, because the machine's speed changes.
 # BEFORE names an older program, which runs open in each turn too.
 security() {
-    local certs=$folder/certs
+    local certs=$folder/certs holder
     for _ in 1 2 3 4 5; do
         start
         measure plaintext
         stop
         if [ -n "${BEFORE:-}" ]; then waymark=$BEFORE start; measure before; stop; fi
-        for kind in tls acls; do
+        for kind in tls acls teams; do
             for words in "init $certs" "node $certs 1 2 3" "user $certs bench"; do xargs "$waymark" cert <<< "$words" > /dev/null; done
             export WAYMARK_PROFILE=$certs/user-admin/profile.properties
             start "$(printf '[tls]\ndir = "%s"\n[auth]\nmode = "enforce"\nsuper_users = ["User:admin"]' "$certs/node-1-2-3")"
-            if [ $kind = acls ]; then
-                "$waymark" acl allow bench all --topic 'bench*' --cluster > /dev/null
-                seq --format '--topic=bench-%g*' 10000 | xargs "$waymark" acl allow bench write > /dev/null
+            holder=bench
+            if [ $kind = teams ]; then
+                holder=Role:team-0
+                for team in 0 1 2 3 4 5 6 7 8 9; do "$waymark" role add team-$team bench > /dev/null 2>&1; done
+                for team in 1 2 3 4 5 6 7 8 9; do "$waymark" acl allow Role:team-$team --as owner --prefix team-$team- > /dev/null; done
+                "$waymark" quota set --prefix bench --partitions 1000 --stored-bytes 1000GiB > /dev/null
+                "$waymark" audit enable > /dev/null
+            fi
+            if [ $kind != tls ]; then
+                "$waymark" acl allow $holder all --topic 'bench*' --cluster > /dev/null
+                seq --format '--topic=bench-%g*' 10000 | xargs "$waymark" acl allow $holder write > /dev/null
                 WAYMARK_PROFILE=$certs/user-bench/profile.properties
             fi
             measure $kind

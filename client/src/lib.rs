@@ -42,6 +42,9 @@ pub mod config;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod json;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod oidc;
 
 mod admin;
 mod atomic_write;
@@ -60,6 +63,7 @@ mod rpc;
 mod server_error;
 mod unreachable;
 
+pub use admin::{AUDIT_TOPIC, AuditStatus};
 pub use admin::{
     AccessChanged, Acl, AclList, AclOperation, AclResource, AclTest, HistoryEntry, Quota, User,
 };
@@ -73,10 +77,15 @@ pub use admin::{
     ReplicaComparison, ReplicaDigest, ResetScope, ResetTo, Revocation, ServerInfo, StateVerdict,
     TopicConfig, TopicDescription, TopicListing, UpgradeDescription,
 };
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub use admin::{AuditEntries, AuditEntry, AuditSearch};
 pub use admin::{BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket, PartitionTiers};
 pub use admin::{
     BlockingTransaction, TransactionDescription, TransactionListings, TransactionState,
 };
+#[doc(hidden)]
+pub use admin::{CertificateToRevoke, OldPassword, PasswordRotated, RevokedCertificate};
 pub use admin::{
     ClientProtocol, GroupProtocols, GroupRefusal, GroupRefusalKind, Metric, MetricHistory,
     MetricSelection, MetricSeries, PartitionStatus, RecordsRead, TopicRates, TopicSetting,
@@ -86,11 +95,12 @@ pub use admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
     PoolLayout, ShardLayout, ShardLoss,
 };
+pub use admin::{Grant, Role};
 pub use admin::{
     GroupSettings, GroupType, MissingOriginal, RedriveOptions, RedriveReport, ShareCounts,
     ShareGroupLag,
 };
-#[doc(hidden)]
+pub use admin::{LimitChange, TenantUsage};
 pub use admin::{MirrorCalls, ShardReader};
 pub use admin::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
 pub use admin::{

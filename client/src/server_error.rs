@@ -67,6 +67,8 @@ macro_rules! call_answers {
 }
 
 call_answers! {
+    ListRolesResponse
+    RotatePasswordResponse ListOldPasswordsResponse ListRevokedCertificatesResponse
     AccessChanged ListUsersResponse ListAclsResponse TestAclsResponse ListQuotasResponse
     ListHistoryResponse DescribeMirrorsResponse ChangeMirrorResponse ImportBatchesResponse
     ConfirmVerifiedResponse DescribeMirroredOffsetsResponse ImportOffsetsResponse
@@ -84,7 +86,7 @@ call_answers! {
     GetMetricHistoryResponse FetchResponse InitWriterResponse ListTransactionsResponse
     TransactionDescription ShareHeartbeatResponse ReceiveResponse SettleResponse RedriveResponse
     DescribeSharePartitionsResponse GroupConfigsResponse DescribeTiersResponse CheckBucketResponse
-    ClaimBucketResponse
+    ListLimitsResponse ClaimBucketResponse DescribeAuditResponse
 }
 
 /// Reads a node's error from a failed call's trailers. Returns `None` for a transport error.

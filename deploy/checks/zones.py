@@ -40,10 +40,14 @@ def check_values(helm: Helm) -> None:
     assert pod_with("seeds=3,racks={a,b,c}") != pod_with("seeds=3,racks={a,b,d}"), "no pod would restart with its new rack"
     volumes = pod_with("seeds=3,racks={a},tls.secretName=s,extraVolumes[0].name=more")["spec"]["volumes"]
     assert [volume["name"] for volume in volumes] == ["tls", "racks", "more"], volumes
+    sign_on = "tls.secretName=s,settings.WAYMARK_AUTH_OIDC_ISSUER=i,console.signOn.clientId=c,console.signOn.secretName=cs"
+    assert pod_with(sign_on)["spec"]["volumes"][-1]["secret"]["secretName"] == "cs"
+    assert variables(sign_on, "WAYMARK_CONSOLE_OIDC_CLIENT_SECRET_FILE") == ["/etc/waymark/sign-on/client-secret"]
     for values, cause in [
         ("racks={a b}", "pattern"),
         ("racks={a},settings.WAYMARK_NODE_RACK=b", "only one of them"),
         ("extraVolumes[0].name=data", "uses itself"),
+        ("console.signOn.clientId=c", "WAYMARK_AUTH_OIDC_ISSUER"),
     ]:
         assert cause in helm.refuses("template", CHART, "--kube-version", "1.37", "--set", values), values
     print("Helm chart: a node has one source of its rack")

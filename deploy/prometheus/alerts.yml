@@ -152,6 +152,33 @@ groups:
           summary: "{{ $labels.instance }} falls behind with its uploads, by {{ $value | humanize1024 }}B"
           description: Its disk fills meanwhile. Check the bucket with `waymark cluster bucket`, or raise bucket.upload_rate.
 
+      # Every node reports each tenant, and one that lacks reports counts too little.
+      - alert: WaymarkTenantNearlyFull
+        expr: max by (job, prefix) (waymark_tenant_stored_bytes / waymark_tenant_max_stored_bytes) >= 0.8
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the topics under {{ $labels.prefix }} store {{ $value | humanizePercentage }} of their limit"
+          description: At the limit, new records are refused. Delete records, shorten the retention, or raise the limit with `waymark quota set`.
+
+      - alert: WaymarkTenantFull
+        expr: max by (job, prefix) (waymark_tenant_stored_bytes / waymark_tenant_max_stored_bytes) >= 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "the topics under {{ $labels.prefix }} take no more records"
+          description: Their producers get POLICY_VIOLATION. Delete records, or raise the limit with `waymark quota set`.
+
+      - alert: WaymarkTenantPartitionsNearLimit
+        expr: max by (job, prefix) (waymark_tenant_partitions / waymark_tenant_max_partitions) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the topics under {{ $labels.prefix }} have {{ $value | humanizePercentage }} of their partitions"
+          description: At the limit, new topics and partitions are refused. Delete topics, or raise the limit with `waymark quota set`.
+
       - alert: WaymarkTransactionOpenTooLong
         expr: waymark_transaction_oldest_open_seconds > 900
         labels:
@@ -229,6 +256,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses its TLS files"
           description: It keeps its old certificates, and may not start again with these files. `waymark cluster health` says what is wrong.
+
+      - alert: WaymarkAuditGap
+        expr: increase(waymark_audit_missing_records_total[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The audit topic lacks records of {{ $labels.instance }}: {{ $labels.cause }}"
+          description: "`waymark audit show --type gap` says how many, and of which kind."
+
+      - alert: WaymarkAuditStalled
+        expr: waymark_audit_writes_failing == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot write the audit topic"
+          description: Its records wait in memory, and a gap follows. The node's log has the cause.
 
       - alert: WaymarkManyFailedLogins
         expr: increase(waymark_failed_logins_total[5m]) > 50

@@ -371,6 +371,19 @@ tests:
         eval_time: 30m
         exp_samples: [{ labels: '{alertname="WaymarkManyFailedLogins"}', value: 1 }]
 
+  - name: the audit topic takes all records, and later none
+    interval: 1m
+    input_series:
+      - { series: 'waymark_audit_writes_failing{instance="a"}', values: '0x15 1x15' }
+      - { series: 'waymark_audit_missing_records_total{instance="a", cause="queue_full"}', values: '0x25 40+40x5' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="WaymarkAuditGap"}', value: 1 }
+          - { labels: '{alertname="WaymarkAuditStalled"}', value: 1 }
+
   - name: a mirror keeps up, and later its process dies
     interval: 1m
     input_series:
@@ -431,6 +444,34 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 12h
         exp_samples: [{ labels: '{alertname="WaymarkUploadBacklogGrows"}', value: 1 }]
+
+  - name: a tenant fills up, as two nodes see it, beside one without a limit of bytes
+    interval: 1m
+    input_series:
+      - { series: 'waymark_tenant_stored_bytes{instance="a",prefix="pay-"}', values: '0+5x20 100x10' }
+      - { series: 'waymark_tenant_stored_bytes{instance="b",prefix="pay-"}', values: '0x30' }
+      - { series: 'waymark_tenant_max_stored_bytes{instance="a",prefix="pay-"}', values: '100x30' }
+      - { series: 'waymark_tenant_max_stored_bytes{instance="b",prefix="pay-"}', values: '100x30' }
+      - { series: 'waymark_tenant_stored_bytes{instance="a",prefix="web-"}', values: '900x30' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 15m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples: [{ labels: '{alertname="WaymarkTenantNearlyFull"}', value: 1 }]
+      - expr: count by (alertname) (ALERTS{alertstate="firing",severity="critical"})
+        eval_time: 21m
+        exp_samples: [{ labels: '{alertname="WaymarkTenantFull"}', value: 1 }]
+
+  - name: a tenant has most of its partitions
+    interval: 1m
+    input_series:
+      - { series: 'waymark_tenant_partitions{instance="a",prefix="pay-"}', values: '7x10 8x10' }
+      - { series: 'waymark_tenant_max_partitions{instance="a",prefix="pay-"}', values: '10x21' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkTenantPartitionsNearLimit"}', value: 1 }]
 
   - name: an object of the bucket stays missing
     interval: 1m

@@ -11,7 +11,7 @@ interface Page<Row> { total: number; rows: Row[] }
 
 interface ConsoleInfo {
   login: 'none' | 'password' | 'token'; logged_in: boolean; label: string; read_only?: boolean;
-  show_records?: boolean; masks?: boolean; bootstrap?: string; version?: string;
+  show_records?: boolean; masks?: boolean; bootstrap?: string; version?: string; sign_on?: boolean; cause?: Maybe<Failure>;
 }
 interface Rights { principal: string; mode: string; denied: string[] }
 
@@ -133,7 +133,11 @@ interface ClusterMap {
 interface RemovalTarget { node_id: number; replicas: number; bytes: number; bytes_after: Maybe<number>; free_after: Maybe<number> }
 
 interface Acl { principal: string; denies: boolean; operation: string; resource: string; name: string; prefixed: boolean }
-interface UserRow { name: string; has_password: boolean; acl_count: number; acls: Acl[] }
+interface TenantRow {
+  prefix: string; partitions: number; max_partitions: Maybe<number>;
+  stored_bytes: number; max_stored_bytes: Maybe<number>; unmeasured_partitions: number;
+}
+interface UserRow { name: string; has_password: boolean; old_until_ms: number | null; acl_count: number; acls: Acl[] }
 interface AccessChanged { unconfirmed_nodes: number[]; warnings: string[] }
 
 interface TransactionRow {

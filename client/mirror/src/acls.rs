@@ -29,7 +29,7 @@ pub struct AclPlan {
     #[serde(serialize_with = "as_texts")]
     pub missing: Vec<Acl>,
     /// The allowances here that the source does not have, apart from those of the caller and of the
-    /// spared users, and those on the cluster and its audit topic.
+    /// spared users and of roles, and those on the cluster, its parts and its audit topic.
     #[serde(serialize_with = "as_texts")]
     pub revoked: Vec<Acl>,
     /// A sentence for each ACL that does not carry over as it is.
@@ -74,7 +74,7 @@ impl AclPlan {
         };
         let (text, host) = (Self::text_of(&acl), &given.host);
         let why = if !acl.principal.starts_with("User:") {
-            "only users exist here".to_owned()
+            "only the ACLs of users are copied".to_owned()
         } else if is_starred(&acl) {
             "Kafka takes its * literally".to_owned()
         } else if acl.denies && (host == "*" || !mutants::planted!("host-denial-dropped")) {
@@ -192,8 +192,12 @@ fn compare(theirs: &[SourceAcl], here: Destination) -> AclPlan {
     plan.missing =
         wanted.into_iter().filter(|acl| !present.contains(&AclPlan::text_of(acl))).collect();
     let is_revoked = |acl: &Acl| {
-        let is_local =
-            acl.denies || acl.resource == AclResource::Cluster || spared.contains(&acl.principal);
+        let is_of_cluster = matches!(
+            acl.resource,
+            AclResource::Cluster | AclResource::ClusterOperations | AclResource::Acls(_)
+        );
+        let is_spared = spared.contains(&acl.principal) || acl.principal.starts_with("Role:");
+        let is_local = acl.denies || is_of_cluster || is_spared;
         !is_local && !is_for_audit_topic(acl) && !kept.contains(&AclPlan::text_of(acl))
     };
     plan.revoked = ours.into_iter().filter(is_revoked).collect();
@@ -267,6 +271,15 @@ mod tests {
 
     fn texts(acls: &[Acl]) -> Vec<String> {
         acls.iter().map(AclPlan::text_of).collect()
+    }
+
+    #[test]
+    fn roles_and_duties_are_neither_copied_nor_revoked() {
+        let of_operator = SourceAcl { operation: 7, ..reading(ALLOW, CLUSTER, "operations", "*") };
+        let mut acls = waymark_client::Grant::Owner("a".to_owned()).acls("Role:a");
+        acls.push(Acl::allow("User:b", AclOperation::Alter, AclResource::ClusterOperations));
+        let plan = compare(&[of_operator], Destination { acls, ..Destination::default() });
+        assert_eq!((plan.missing, plan.revoked), (Vec::new(), Vec::new()));
     }
 
     #[test]

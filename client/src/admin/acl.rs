@@ -20,6 +20,11 @@ pub enum AclResource {
     TransactionalId(String),
     /// The cluster.
     Cluster,
+    /// The cluster's nodes, moves and upgrades. An operator may alter them.
+    ClusterOperations,
+    /// The ACLs of the topics, groups and transactional ids with this name, which in an ACL is a
+    /// prefix. Its owner may alter them.
+    Acls(String),
 }
 
 impl AclResource {
@@ -31,6 +36,8 @@ impl AclResource {
             Self::Group(name) => ("group", name),
             Self::TransactionalId(name) => ("transactional-id", name),
             Self::Cluster => ("cluster", ""),
+            Self::ClusterOperations => ("cluster-operations", ""),
+            Self::Acls(name) => ("acls", name),
         }
     }
 
@@ -40,6 +47,8 @@ impl AclResource {
             Self::Group(name) => (AclResourceType::Group.into(), name),
             Self::TransactionalId(name) => (AclResourceType::TransactionalId.into(), name),
             Self::Cluster => (AclResourceType::Cluster.into(), String::new()),
+            Self::ClusterOperations => (AclResourceType::ClusterOperations.into(), String::new()),
+            Self::Acls(name) => (AclResourceType::Acls.into(), name),
         }
     }
 }
@@ -48,7 +57,7 @@ impl AclResource {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Acl {
-    /// `User:NAME`, or `User:*` for everybody who has authenticated.
+    /// `User:NAME`, `Role:NAME`, or `User:*` for everybody who has authenticated.
     pub principal: String,
     /// Whether the ACL denies, or else allows.
     pub denies: bool,
@@ -99,6 +108,8 @@ impl Acl {
             AclResourceType::Group => AclResource::Group(acl.name),
             AclResourceType::TransactionalId => AclResource::TransactionalId(acl.name),
             AclResourceType::Cluster => AclResource::Cluster,
+            AclResourceType::ClusterOperations => AclResource::ClusterOperations,
+            AclResourceType::Acls => AclResource::Acls(acl.name),
             AclResourceType::Unspecified => return None,
         };
         Some(Self {
@@ -138,7 +149,7 @@ pub struct AclTest {
 }
 
 impl Admin {
-    /// Lists all ACLs.
+    /// Lists all ACLs; for an owner, those of its prefixes.
     ///
     /// # Errors
     /// Without the right to describe the cluster, or when no node answers in time.
@@ -150,7 +161,7 @@ impl Admin {
     /// Adds up to 10,000 ACLs, all or none.
     ///
     /// # Errors
-    /// If one is invalid, or the right to alter the cluster is missing.
+    /// If one is invalid, or the caller may not alter the cluster and does not own its prefix.
     pub async fn add_acls(&self, acls: impl IntoIterator<Item = Acl>) -> Result<AccessChanged> {
         let request = wire::AlterAclsRequest {
             add: acls.into_iter().map(Acl::on_wire).collect(),

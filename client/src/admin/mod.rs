@@ -5,13 +5,16 @@
 //! conditional on the generation seen, and all other requests state a target, not a delta.
 //!
 //! - `topics`, `deletion`, `configs`, `offsets`, `groups`, `cluster`: the calls; `model`: types.
-//! - `access`, `acl`: users, quotas, the history of changes, and ACLs.
+//! - `access`, `acl`, `roles`: users, quotas, the history of changes, ACLs and roles.
+//! - `rotation`: old passwords that stay valid for a time, and revoked certificates.
 //! - `nodes` changes the nodes of the cluster; `layout` has the types that describe them.
 //! - `topic_status`, `records`, `metrics`: logs, their records and their throughput, for consoles.
 //! - `transactions` lists, describes and aborts transactions.
 //! - `mirror_status` describes mirror topics; `mirror_calls` serves the process that fills them.
 //! - `schemas` reads and changes the schema registry.
+//! - `audit` enables and disables the audit topic; `audit_search` finds its records.
 //! - `backup` reads the files of a shard.
+//! - `limits`: the limits of tenants, and their use.
 //! - `bucket` describes tiered topics, and checks and claims the bucket.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
@@ -20,6 +23,9 @@
 
 mod access;
 mod acl;
+mod audit;
+#[cfg(feature = "cli")]
+mod audit_search;
 mod backup;
 mod bucket;
 mod cluster;
@@ -30,6 +36,7 @@ mod explain;
 mod groups;
 mod layout;
 mod leader_transfer;
+mod limits;
 mod metrics;
 mod mirror_calls;
 mod mirror_status;
@@ -37,6 +44,8 @@ mod model;
 mod nodes;
 mod offsets;
 mod records;
+mod roles;
+mod rotation;
 mod schemas;
 mod topic_status;
 mod topics;
@@ -48,6 +57,9 @@ use parking_lot::Mutex;
 
 pub use access::{AccessChanged, HistoryEntry, Quota, User};
 pub use acl::{Acl, AclList, AclOperation, AclResource, AclTest};
+pub use audit::{AUDIT_TOPIC, AuditStatus};
+#[cfg(feature = "cli")]
+pub use audit_search::{AuditEntries, AuditEntry, AuditSearch};
 pub use backup::ShardReader;
 pub use bucket::{BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket, PartitionTiers};
 pub use compaction::{Erasure, PartitionCompaction};
@@ -71,6 +83,7 @@ pub use layout::{
     ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase, PoolLayout,
     ShardLayout, ShardLoss,
 };
+pub use limits::{LimitChange, TenantUsage};
 pub use metrics::{Metric, MetricHistory, MetricSelection, MetricSeries, TopicRates};
 pub use mirror_calls::MirrorCalls;
 pub use mirror_status::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
@@ -82,6 +95,8 @@ pub use model::{
 };
 pub use nodes::ClusterChange;
 pub use records::RecordsRead;
+pub use roles::{Grant, Role};
+pub use rotation::{CertificateToRevoke, OldPassword, PasswordRotated, RevokedCertificate};
 pub use schemas::{
     RegisteredSchema, RegistryChange, RegistrySettings, SchemaVersion, SubjectDescription,
     SubjectListing, SubjectListings,

@@ -5,6 +5,7 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, Command as Grammar, Error, FromArgMatches, Subcommand};
 
 use super::access::AccessCommand;
+use super::login::LoginCommand;
 use super::transaction::TransactionCommand;
 use super::{Command, GlobalOptions, profile};
 
@@ -33,6 +34,14 @@ pub struct AccessCall {
 #[non_exhaustive]
 pub struct TransactionCall {
     pub(super) command: TransactionCommand,
+    pub(super) global: GlobalOptions,
+}
+
+/// `login` or `logout` with its shared options; flatten it like [`Call`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct LoginCall {
+    pub(super) command: LoginCommand,
     pub(super) global: GlobalOptions,
 }
 
@@ -90,3 +99,4 @@ macro_rules! subcommands {
 subcommands!(Call of Command, listed from FIRST);
 subcommands!(TransactionCall of TransactionCommand, listed from 2 * FIRST - 1);
 subcommands!(AccessCall of AccessCommand, listed from 2 * FIRST);
+subcommands!(LoginCall of LoginCommand, listed from 3 * FIRST);

@@ -2,7 +2,7 @@
 //! tests. Built only with the `cli` feature. Reaches a cluster only through the crate's public API.
 //!
 //! - a file (or folder) per family of commands: `topic`, `produce`, `consume`, `offsets`, `group`,
-//!   `cluster`, `nodes`, `bench`, `access`, `transaction`
+//!   `cluster`, `nodes`, `bench`, `access`, `transaction`, `login`
 //! - `call` embeds a command and the shared options (`global`, `profile`) in a command line
 //! - `exit` defines exit codes, `input` is the only reader of files, `output` the only writer to
 //!   standard output
@@ -34,6 +34,7 @@ mod history;
 mod host;
 mod input;
 mod kafka_port;
+mod login;
 mod measure;
 mod moment;
 mod nodes;
@@ -63,12 +64,14 @@ use std::time::Duration;
 use clap::Subcommand;
 use tokio_util::sync::CancellationToken;
 
-pub use call::{AccessCall, Call, TransactionCall};
+pub use call::{AccessCall, Call, LoginCall, TransactionCall};
 pub use exit::{EXIT_CODES, Exit, Failure};
 pub use global::{DEFAULT_BOOTSTRAP, GlobalOptions, OutputFormat};
 #[doc(hidden)]
 pub use host::HostCommand;
 pub use input::{line_end, read_text_file};
+#[doc(hidden)]
+pub use login::{client_config, finish_renewal};
 pub use output::Output;
 pub use signals::Signals;
 
@@ -153,6 +156,15 @@ pub fn run_transaction(call: TransactionCall) -> ExitCode {
     })
 }
 
+/// Like [`run`], for `login` and `logout`.
+#[must_use]
+pub fn run_login(call: LoginCall) -> ExitCode {
+    let LoginCall { command, global } = call;
+    run_to_end(&global, false, async |out, interrupt| {
+        login::run(command, &mut Context { global: &global, out, interrupt }).await
+    })
+}
+
 fn run_to_end(
     global: &GlobalOptions,
     patient: bool,
@@ -173,6 +185,7 @@ fn run_to_end(
     // Flush any output buffered before a failure or an interrupt.
     let flushed = out.flush();
     let outcome = outcome.and_then(|exit| flushed.map(|()| exit));
+    runtime.block_on(finish_renewal());
     // Leftover work, such as a read from a terminal, must not keep the process alive.
     runtime.shutdown_background();
     match outcome {

@@ -88,6 +88,15 @@ console:
   expose: false
   # Further host names under which browsers reach that Service, such as an Ingress's.
   hosts: []
+  # Addresses or networks of proxies whose X-Forwarded-For names the browser.
+  trustedProxies: []
+  # Single sign-on at the issuer of the settings WAYMARK_AUTH_OIDC_*: see docs/single-sign-on.md.
+  signOn:
+    clientId: ""
+    # A Secret with the key client-secret. Empty for a public client.
+    secretName: ""
+    scope: ""
+    parameters: ""
 
 # The schema registry, at port 8081 of the Service RELEASE: see docs/schemas.md. It has TLS if the clients' port does.
 registry:

@@ -19,6 +19,7 @@
 //! | `follower_reads`, `follower_leases` | reads in the reader's rack, and how stale they may be |
 //! | `admission` | the limit on bytes that wait for the disks |
 //! | `disk_full` | rejecting or delaying records while disks are full |
+//! | `tenants` | the use of tenants, and refusing records beyond their limits |
 //! | `topics` | topic lookup and changes, and their propagation to the shards |
 //! | `offsets` | offset lookups and committed offsets |
 //! | `groups` | consumer groups: members, hand-off, history |
@@ -80,6 +81,7 @@ mod sequence_starts;
 pub mod share;
 mod startup;
 mod stats;
+mod tenants;
 mod tiering;
 mod time_limits;
 mod topics;
@@ -105,6 +107,7 @@ use producer_ids::ProducerIds;
 use read_barrier::Barriers;
 use retention_holds::RetentionHolds;
 pub use stats::{BrokerStats, Failures, QueueUsage, TopicStats, TransactionCounts};
+pub use tenants::TenantUse;
 use topics::Barrier;
 use waymark_node_config::{
     AuthSection, BrokerSection, ClusterSection, CompactionSection, RegistrySection,
@@ -190,6 +193,7 @@ struct BrokerCore {
     transaction_ages: transactions::Ages,
     registry: schemas::RegistryWork,
     shares: share::ShareWork,
+    tenants: tenants::StoredBytes,
     stats: BrokerStats,
     sampled: Mutex<metric_history::SampledMetrics>,
 }
@@ -236,6 +240,7 @@ impl Broker {
             transaction_ages: transactions::Ages::default(),
             registry: schemas::RegistryWork::default(),
             shares: share::ShareWork::default(),
+            tenants: tenants::StoredBytes::default(),
             stats: BrokerStats::default(),
             sampled: Mutex::default(),
         };
@@ -266,6 +271,7 @@ impl Broker {
             Box::pin(schemas::confirm_unknown_ids(&self.core)),
             Box::pin(share::run(self)),
             Box::pin(tiering::run(&self.core)),
+            Box::pin(tenants::run(&self.core)),
         );
     }
 }

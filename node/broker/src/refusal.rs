@@ -48,7 +48,9 @@ pub(super) fn refused(refusal: &Refusal) -> Failure {
         | Refusal::Outdated
         | Refusal::UserCondition { .. }
         | Refusal::MovedSince { .. } => FailureCode::ConditionFailed,
-        Refusal::OnlyCompacted | Refusal::Mirror(_) => FailureCode::PolicyViolation,
+        Refusal::OnlyCompacted | Refusal::Mirror(_) | Refusal::PartitionLimit(_) => {
+            FailureCode::PolicyViolation
+        }
         Refusal::NoPool(_) => FailureCode::InvalidReplication,
         Refusal::Invalid(_) => FailureCode::InvalidArgument,
         Refusal::NoMajorityWithout => FailureCode::NoQuorum,
@@ -204,6 +206,7 @@ mod tests {
             Refusal::Rebalancing,
             Refusal::MembersAssign,
             Refusal::OnlyCompacted,
+            Refusal::PartitionLimit("too many".to_owned()),
             Refusal::Outdated,
             Refusal::UserCondition { exists: true },
             TransactionRefusal::Fenced.into(),
@@ -249,6 +252,7 @@ mod tests {
             | Refusal::Rebalancing
             | Refusal::MembersAssign
             | Refusal::OnlyCompacted
+            | Refusal::PartitionLimit(_)
             | Refusal::Transaction(_)
             | Refusal::Mirror(_)
             | Refusal::UserCondition { .. }
@@ -266,9 +270,9 @@ mod tests {
         // or not, and a concurrent group reset share a code, because the caller rereads and decides
         // again in each case. A partition that another member owns shares a code with one that
         // another member has written to since, and with a rebalance: the member joins again. Two
-        // say that the group is of another kind, two that a producer is fenced, and two that a
-        // topic's settings forbid the change.
-        assert_eq!(different.len(), codes.len() - 9, "{codes:?}");
+        // say that the group is of another kind, two that a producer is fenced, and three that a
+        // topic's settings or limits forbid the change.
+        assert_eq!(different.len(), codes.len() - 10, "{codes:?}");
         assert!(refusals().iter().all(|refusal| !refused(refusal).message.is_empty()));
     }
 

@@ -298,7 +298,8 @@ impl Config {
         if let Some((_, why)) = contradictions.into_iter().find(|(is_one, _)| *is_one) {
             return Err(ConfigError::Contradiction(why.to_owned()));
         }
-        if let Some(why) = self.listener_contradiction().or_else(|| self.security_contradiction()) {
+        let of_security = || self.security_contradiction().or_else(|| self.sign_on_contradiction());
+        if let Some(why) = self.listener_contradiction().or_else(of_security) {
             return Err(ConfigError::Contradiction(why));
         }
         if let Some(malformed) = self.malformed_listener() {

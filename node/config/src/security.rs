@@ -140,6 +140,9 @@ section! {
         oidc_ca_file: String = String::new(), any_text();
         /// Claim of a token that names its user.
         oidc_principal_claim: String = "sub".to_owned(), not_empty();
+        /// Claim of a token that names its roles, such as groups; dots lead to a nested claim, as
+        /// in `realm_access.roles`. Empty: no token gives a role.
+        oidc_roles_claim: String = String::new(), any_text();
     }
 }
 

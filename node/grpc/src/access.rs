@@ -5,9 +5,10 @@ use waymark_node_broker::access::{
     AccessChange, AccessOutcome, AccessState, Acl, AclVerdict, CLUSTER_NAME, Credentials,
     Mechanism, Operation, QuotaEntity, Rate, Rates, Resource, ResourceType,
 };
+use waymark_node_broker::access::{OPERATIONS_NAME, OWNED, ROLE, USER};
 use waymark_proto::failure::Failure;
-use waymark_proto::v1;
 use waymark_proto::v1::access_service_server::AccessService;
+use waymark_proto::v1::{self, AclResourceType};
 
 use super::Api;
 use super::call::CallContext;
@@ -56,7 +57,7 @@ impl AccessService for Api {
         &self,
         _: Request<v1::ListAclsRequest>,
     ) -> Result<Response<v1::ListAclsResponse>, Status> {
-        let acls = self.guard.read_access(|state| state.acls.iter().map(wire_acl).collect()).await;
+        let acls = self.guard.acls(|_| true).await.map(|acls| acls.iter().map(wire_acl).collect());
         let (acls, mode) = (acls.map_err(whole_call)?, self.guard.mode().to_string());
         Ok(Response::new(v1::ListAclsResponse { acls, mode, ..Default::default() }))
     }
@@ -69,7 +70,27 @@ impl AccessService for Api {
         bounded(request.add.len() + request.remove.len())?;
         let read =
             |all: Vec<_>| all.into_iter().map(acl).collect::<Result<_, _>>().map_err(whole_call);
-        let change = AccessChange::Acls { add: read(request.add)?, remove: read(request.remove)? };
+        let (add, remove) = (read(request.add)?, read(request.remove)?);
+        changed(self.guard.alter_acls(add, remove, call.deadline).await)
+    }
+
+    async fn list_roles(
+        &self,
+        _: Request<v1::ListRolesRequest>,
+    ) -> Result<Response<v1::ListRolesResponse>, Status> {
+        let roles = self.guard.read_access(roles).await.map_err(whole_call)?;
+        Ok(Response::new(v1::ListRolesResponse { roles, ..Default::default() }))
+    }
+
+    async fn alter_role(
+        &self,
+        request: Request<v1::AlterRoleRequest>,
+    ) -> Result<Response<v1::AccessChanged>, Status> {
+        let (call, v1::AlterRoleRequest { role, add, remove }) = CallContext::split(request);
+        bounded(add.len() + remove.len())?;
+        let [add, remove] =
+            [add, remove].map(|users| users.iter().map(|user| format!("{USER}{user}")).collect());
+        let change = AccessChange::Role { role: format!("{ROLE}{role}"), add, remove };
         changed(self.guard.change_access(change, call.deadline).await)
     }
 
@@ -82,7 +103,8 @@ impl AccessService for Api {
             asked.principal = self.guard.caller().login.principal().to_string();
         }
         let verdict = async {
-            let resource = resource(asked.resource_type, &asked.name)?;
+            let (kind, name) = resource(asked.resource_type, &asked.name)?;
+            let resource = Resource { kind, name: &name };
             self.guard.test_acls(&asked.principal, operation(asked.operation)?, resource).await
         };
         let (allowed, deciding) = match verdict.await.map_err(whole_call)? {
@@ -138,17 +160,27 @@ fn operation(number: i32) -> Result<Operation, Failure> {
     Operation::numbered(number).ok_or_else(|| invalid("operation", "a known operation"))
 }
 
-fn resource(kind: i32, name: &str) -> Result<Resource<'_>, Failure> {
-    let kind =
-        ResourceType::numbered(kind).ok_or_else(|| invalid("resource_type", "a known type"))?;
-    Ok(Resource { kind, name: if kind == ResourceType::Cluster { CLUSTER_NAME } else { name } })
+fn resource(kind: i32, name: &str) -> Result<(ResourceType, String), Failure> {
+    let of_cluster = match AclResourceType::try_from(kind) {
+        Ok(AclResourceType::Cluster) => CLUSTER_NAME.to_owned(),
+        Ok(AclResourceType::ClusterOperations) => OPERATIONS_NAME.to_owned(),
+        Ok(AclResourceType::Acls) => format!("{OWNED}{name}"),
+        _ => {
+            let kind = ResourceType::numbered(kind);
+            return Ok((
+                kind.ok_or_else(|| invalid("resource_type", "a known type"))?,
+                name.to_owned(),
+            ));
+        }
+    };
+    Ok((ResourceType::Cluster, of_cluster))
 }
 
 fn acl(given: v1::Acl) -> Result<Acl, Failure> {
-    let Resource { kind, name } = resource(given.resource_type, &given.name)?;
+    let (kind, name) = resource(given.resource_type, &given.name)?;
     Ok(Acl {
         kind,
-        name: name.to_owned(),
+        name,
         is_prefixed: given.prefixed,
         operation: operation(given.operation)?,
         denies: given.deny,
@@ -157,12 +189,19 @@ fn acl(given: v1::Acl) -> Result<Acl, Failure> {
 }
 
 fn wire_acl(acl: &Acl) -> v1::Acl {
+    let (resource_type, name) = match (acl.kind, acl.owned_prefix()) {
+        (_, Some(prefix)) => (AclResourceType::Acls.into(), prefix),
+        (ResourceType::Cluster, None) if acl.name == OPERATIONS_NAME => {
+            (AclResourceType::ClusterOperations.into(), "")
+        }
+        (kind, None) => (kind as i32, acl.name.as_str()),
+    };
     v1::Acl {
         principal: acl.principal.clone(),
         deny: acl.denies,
         operation: acl.operation as i32,
-        resource_type: acl.kind as i32,
-        name: acl.name.clone(),
+        resource_type,
+        name: name.to_owned(),
         prefixed: acl.is_prefixed,
     }
 }
@@ -190,6 +229,16 @@ fn wire_quota(QuotaEntity { user, client_id }: QuotaEntity, rates: &Rates) -> v1
         consumer_byte_rate: limit(Rate::Consume),
         request_rate: limit(Rate::Requests),
     }
+}
+
+fn roles(state: &AccessState) -> Vec<v1::Role> {
+    let name = |principal: &str| principal.split_once(':').unwrap_or_default().1.to_owned();
+    let each = state.roles.users().into_iter();
+    each.map(|(role, users)| v1::Role {
+        name: name(role),
+        users: users.into_iter().map(name).collect(),
+    })
+    .collect()
 }
 
 fn history(state: &AccessState) -> Vec<v1::HistoryEntry> {

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use tonic::Status;
 use tonic::body::Body;
 use waymark_node_base::mutants;
+use waymark_node_broker::access::for_browser;
 use waymark_node_broker::access::{AccessControl, Caller, Login};
 use waymark_node_budget::login_over_tls;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -30,6 +31,10 @@ use super::refusal::refuse;
 const CLIENT_ADDRESS: &str = "waymark-client-address";
 /// The principal of the original client, in Base64, sent together with [`HOP`].
 const PRINCIPAL: &str = "waymark-principal";
+/// The roles of its token, one to a line, in the same form.
+const ROLES: &str = "waymark-roles";
+/// The address of the browser for which a console calls.
+const BROWSER_ADDRESS: &str = "waymark-browser-address";
 /// Maximum length of a client id, in characters.
 const MAX_CLIENT_ID: usize = 1024;
 
@@ -62,8 +67,17 @@ fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
-fn client_id(headers: &HeaderMap) -> String {
-    text(headers, CLIENT_ID).unwrap_or_default().chars().take(MAX_CLIENT_ID).collect()
+fn decoded(headers: &HeaderMap, name: &str) -> Option<String> {
+    String::from_utf8(STANDARD.decode(text(headers, name)?).ok()?).ok()
+}
+
+fn caller(login: Login, address: Option<SocketAddr>, headers: &HeaderMap) -> Caller {
+    let client_id = text(headers, CLIENT_ID).unwrap_or_default().chars().take(MAX_CLIENT_ID);
+    Caller { login, client_id: client_id.collect(), address, browser: browser(headers) }
+}
+
+fn browser(headers: &HeaderMap) -> Option<std::net::IpAddr> {
+    text(headers, BROWSER_ADDRESS)?.parse().ok()
 }
 
 /// Authenticates the caller of a request at the client listener.
@@ -74,7 +88,10 @@ pub(super) async fn of_client(
     remote: Option<SocketAddr>,
 ) -> Result<Caller, Failure> {
     let login = match tls {
-        Some(peer) => login_over_tls(&parts.access, headers, peer, remote).await?,
+        Some(peer) => {
+            let check = login_over_tls(&parts.access, headers, peer, remote);
+            for_browser(browser(headers), check).await?
+        }
         None if parts.policy.requires_tls => {
             return Err(refuse(FailureCode::Unauthenticated, NEEDS_TLS));
         }
@@ -85,7 +102,7 @@ pub(super) async fn of_client(
         !parts.channels.uses_peer_listener() || mutants::planted!("hop-header-trusted");
     let forwarded = headers.contains_key(HOP).then(|| forwarded(headers)).filter(|_| trusts_hop);
     let address = forwarded.and_then(|caller| caller.address).or(remote);
-    Ok(Caller { login, client_id: client_id(headers), address })
+    Ok(caller(login, address, headers))
 }
 
 /// Returns the refusal of a caller that has no credential, and needs one.
@@ -95,24 +112,27 @@ pub(super) fn needs_credential() -> Failure {
 
 /// Returns the caller as the node that has forwarded the call describes it.
 pub(super) fn forwarded(headers: &HeaderMap) -> Caller {
-    let principal = text(headers, PRINCIPAL).and_then(|text| STANDARD.decode(text).ok());
-    let principal = principal.and_then(|bytes| String::from_utf8(bytes).ok());
-    let login = match principal {
+    let roles = decoded(headers, ROLES).filter(|_| !mutants::planted!("forwarding-drops-roles"));
+    let roles = roles.iter().flat_map(|roles| roles.lines()).map(str::to_owned);
+    let login = match decoded(headers, PRINCIPAL) {
         _ if mutants::planted!("forwarding-skips-acls") => Login::vouched_for("Node:0"),
-        Some(principal) => Login::vouched_for(&principal),
+        Some(principal) => Login::vouched_for(&principal).with_roles(roles.collect()),
         None => Login::default(),
     };
     let address = text(headers, CLIENT_ADDRESS).and_then(|address| address.parse().ok());
-    Caller { login, client_id: client_id(headers), address }
+    caller(login, address, headers)
 }
 
 /// Marks a request as forwarded, and describes its caller in it. No credential travels on.
 pub(super) fn vouch(caller: &Caller, headers: &mut HeaderMap) {
     let principal = Some(caller.login.principal()).filter(|_| !caller.login.is_anonymous());
+    let roles = Some(caller.login.roles()).filter(|roles| !roles.is_empty());
     headers.remove(AUTHORIZATION);
     for (name, value) in [
         (HOP, Some("1".to_owned())),
         (PRINCIPAL, principal.map(|principal| STANDARD.encode(principal.as_bytes()))),
+        (ROLES, roles.map(|roles| STANDARD.encode(roles.join("\n")))),
+        (BROWSER_ADDRESS, caller.browser.map(|address| address.to_string())),
         (CLIENT_ADDRESS, Some(caller.address_text())),
         (CLIENT_ID, Some(caller.client_id.clone())),
     ] {
@@ -177,12 +197,16 @@ mod tests {
     #[test]
     fn a_forwarded_call_has_its_caller_and_no_credential() {
         let login = Login::of_certificate(&TlsPeer::user("jörg")).unwrap();
-        let caller =
-            Caller { login, client_id: "app".into(), address: "10.0.0.7:5000".parse().ok() };
+        let login = login.with_roles(["Role:a, b".to_owned(), "Role:ü".to_owned()].into());
+        let (address, browser) = ("10.0.0.7:5000".parse().ok(), "10.0.0.8".parse().ok());
+        let caller = Caller { login, client_id: "app".into(), address, browser };
         let mut headers =
             HeaderMap::from_iter([(AUTHORIZATION, HeaderValue::from_static("Basic x"))]);
         vouch(&caller, &mut headers);
-        assert_eq!((forwarded(&headers), headers.get(AUTHORIZATION)), (caller, None));
+        assert_eq!((forwarded(&headers), headers.get(AUTHORIZATION)), (caller.clone(), None));
+        let bug = mutants::plant("forwarding-drops-roles");
+        assert_ne!(forwarded(&headers), caller);
+        drop(bug);
         vouch(&Caller::default(), &mut headers);
         assert_eq!(forwarded(&headers), Caller::default(), "a client's own header is dropped");
     }

@@ -7,6 +7,9 @@
 //! | `middleware`, `call`, `methods`, `features`, `status`, `refusal` | metadata of calls, deadlines, refusals |
 //! | `authentication`, `throttling` | who calls; applying quotas |
 //! | `access` | users, ACLs and quotas |
+//! | `audit` | the state of the audit topic |
+//! | `limits` | the limits of tenants |
+//! | `rotation`, `certificate_check` | old passwords and revoked certificates; refusing the latter |
 //! | `nodes` | changes of the nodes, and their moves |
 //! | `mirror` | topics that copy those of another cluster |
 //! | `backup` | reading shards for a backup |
@@ -25,11 +28,13 @@
 
 mod access;
 mod atomic_write;
+mod audit;
 mod authentication;
 mod backup;
 mod bucket;
 mod budget;
 mod call;
+mod certificate_check;
 mod cluster;
 mod compaction;
 mod convert;
@@ -41,6 +46,7 @@ mod fetch_stream;
 mod forwarding;
 mod frame;
 mod groups;
+mod limits;
 mod metadata_stream;
 mod methods;
 mod metric_history;
@@ -58,6 +64,7 @@ mod receipt_order;
 mod records;
 mod reflection;
 mod refusal;
+mod rotation;
 mod schemas;
 mod shares;
 mod status;
@@ -86,17 +93,20 @@ use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1;
 use waymark_proto::v1::access_service_server::AccessServiceServer;
 use waymark_proto::v1::atomic_write_service_server::AtomicWriteServiceServer;
+use waymark_proto::v1::audit_service_server::AuditServiceServer;
 use waymark_proto::v1::backup_service_server::BackupServiceServer;
 use waymark_proto::v1::bucket_service_server::BucketServiceServer;
 use waymark_proto::v1::cluster_service_server::ClusterServiceServer;
 use waymark_proto::v1::compaction_service_server::CompactionServiceServer;
 use waymark_proto::v1::fetch_service_server::FetchServiceServer;
 use waymark_proto::v1::group_service_server::GroupServiceServer;
+use waymark_proto::v1::limit_service_server::LimitServiceServer;
 use waymark_proto::v1::mirror_service_server::MirrorServiceServer;
 use waymark_proto::v1::node_service_server::NodeServiceServer;
 use waymark_proto::v1::offset_service_server::OffsetServiceServer;
 use waymark_proto::v1::produce_service_server::ProduceServiceServer;
 use waymark_proto::v1::record_service_server::RecordServiceServer;
+use waymark_proto::v1::rotation_service_server::RotationServiceServer;
 use waymark_proto::v1::schema_service_server::SchemaServiceServer;
 use waymark_proto::v1::share_service_server::ShareServiceServer;
 use waymark_proto::v1::topic_service_server::TopicServiceServer;
@@ -164,20 +174,23 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 17] = [
+pub const SERVICES: [&str; 20] = [
     "waymark.v1.AccessService",
     "waymark.v1.AtomicWriteService",
+    "waymark.v1.AuditService",
     "waymark.v1.BackupService",
     "waymark.v1.BucketService",
     "waymark.v1.ClusterService",
     "waymark.v1.CompactionService",
     "waymark.v1.FetchService",
     "waymark.v1.GroupService",
+    "waymark.v1.LimitService",
     "waymark.v1.MirrorService",
     "waymark.v1.NodeService",
     "waymark.v1.OffsetService",
     "waymark.v1.ProduceService",
     "waymark.v1.RecordService",
+    "waymark.v1.RotationService",
     "waymark.v1.SchemaService",
     "waymark.v1.ShareService",
     "waymark.v1.TopicService",
@@ -210,17 +223,20 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
     routes
         .add_service(served!(AccessServiceServer))
         .add_service(served!(AtomicWriteServiceServer))
+        .add_service(served!(AuditServiceServer))
         .add_service(served!(BackupServiceServer))
         .add_service(served!(BucketServiceServer))
         .add_service(served!(ClusterServiceServer))
         .add_service(served!(CompactionServiceServer))
         .add_service(served!(FetchServiceServer))
         .add_service(served!(GroupServiceServer))
+        .add_service(served!(LimitServiceServer))
         .add_service(served!(MirrorServiceServer))
         .add_service(served!(NodeServiceServer))
         .add_service(served!(OffsetServiceServer))
         .add_service(served!(ProduceServiceServer))
         .add_service(served!(RecordServiceServer))
+        .add_service(served!(RotationServiceServer))
         .add_service(served!(SchemaServiceServer))
         .add_service(served!(ShareServiceServer))
         .add_service(served!(TopicServiceServer))

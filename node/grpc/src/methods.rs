@@ -11,7 +11,7 @@ pub(super) enum Needs {
     Nothing,
     /// To be let in. The caller's guard checks each topic and group.
     Login,
-    /// This right to the cluster.
+    /// This right to the cluster's operations.
     Cluster(Operation),
 }
 
@@ -74,20 +74,25 @@ const IMPORT: Method = here("import_batches", true).charged(Rate::Produce);
 const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 90] = [
+const METHODS: &[(&str, Method)] = &[
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
+    ("/waymark.v1.AccessService/AlterRole", here("alter_role", true)),
     ("/waymark.v1.AccessService/DeleteUser", here("delete_user", true)),
     ("/waymark.v1.AccessService/ListAcls", here("list_acls", false)),
     ("/waymark.v1.AccessService/ListHistory", here("list_history", false)),
     ("/waymark.v1.AccessService/ListQuotas", here("list_quotas", false)),
+    ("/waymark.v1.AccessService/ListRoles", here("list_roles", false)),
     ("/waymark.v1.AccessService/ListUsers", here("list_users", false)),
     ("/waymark.v1.AccessService/SetPassword", here("set_password", true)),
     ("/waymark.v1.AccessService/SetQuota", here("set_quota", true)),
     ("/waymark.v1.AccessService/TestAcls", here("test_acls", false)),
     ("/waymark.v1.AtomicWriteService/Init", change("init_writer")),
     ("/waymark.v1.AtomicWriteService/Write", change("atomic_write").charged(Rate::Produce)),
+    ("/waymark.v1.AuditService/DescribeAudit", here("describe_audit", false)),
+    ("/waymark.v1.AuditService/DisableAudit", here("disable_audit", true)),
+    ("/waymark.v1.AuditService/EnableAudit", here("enable_audit", true)),
     ("/waymark.v1.BackupService/ReadShard", here("read_shard", false).stream()),
     ("/waymark.v1.BucketService/CheckBucket", here("check_bucket", false)),
     ("/waymark.v1.BucketService/ClaimBucket", here("claim_bucket", true)),
@@ -120,6 +125,8 @@ const METHODS: [(&str, Method); 90] = [
     ("/waymark.v1.GroupService/ResetOffsets", change("reset_offsets")),
     ("/waymark.v1.GroupService/Session", here("session", true).stream().free()),
     ("/waymark.v1.GroupService/UndoOffsets", change("undo_offsets")),
+    ("/waymark.v1.LimitService/ListLimits", here("list_limits", false)),
+    ("/waymark.v1.LimitService/SetLimit", here("set_limit", true)),
     ("/waymark.v1.MirrorService/ChangeMirror", change("change_mirror")),
     ("/waymark.v1.MirrorService/ConfirmVerified", change("confirm_verified")),
     ("/waymark.v1.MirrorService/DescribeMirroredOffsets", read("describe_mirrored_offsets")),
@@ -139,6 +146,12 @@ const METHODS: [(&str, Method); 90] = [
     ("/waymark.v1.RecordService/Append", change("append").charged(Rate::Produce)),
     ("/waymark.v1.RecordService/Read", read("read").charged(Rate::Consume)),
     ("/waymark.v1.RecordService/Tail", read("tail").stream()),
+    ("/waymark.v1.RotationService/EndOldPasswords", here("end_old_passwords", true)),
+    ("/waymark.v1.RotationService/ListOldPasswords", here("list_old_passwords", false)),
+    ("/waymark.v1.RotationService/ListRevokedCertificates", here("list_revoked", false)),
+    ("/waymark.v1.RotationService/RevokeCertificate", here("revoke_certificate", true)),
+    ("/waymark.v1.RotationService/RotatePassword", here("rotate_password", true)),
+    ("/waymark.v1.RotationService/UnrevokeCertificate", here("unrevoke_certificate", true)),
     ("/waymark.v1.SchemaService/AlterRegistry", change("alter_registry")),
     ("/waymark.v1.SchemaService/CheckSchema", read("check_schema")),
     ("/waymark.v1.SchemaService/DeleteVersions", change("delete_versions")),

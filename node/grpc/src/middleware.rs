@@ -33,6 +33,7 @@ use super::authentication::{
 };
 use super::budget::counted_response;
 use super::call::{CallContext, REQUEST_ID, given_id};
+use super::certificate_check::check_certificate;
 use super::forwarding;
 use super::methods::{Method, Needs, method};
 use super::refusal::{UNFORMED, refuse, unsupported};
@@ -131,6 +132,7 @@ where
         let guard = admit(&self.shared.parts, self.entrance, &head, &account, method).await?;
         let (caller, api) = (guard.caller().clone(), Api::new(&self.shared, guard));
         ready(&api, method)?;
+        check_certificate(&api.parts.access, &head, &account, method).await?;
         let (access, login) = (&api.parts.access, caller.login.clone());
         let call = CallContext::read(
             &head.headers,
@@ -173,6 +175,7 @@ async fn admit(
             let guard = parts.access.guard(caller);
             if is_let_in || mutants::planted!("anonymous-passes") {
                 parts.budget.log_in(account, &guard)?;
+                guard.note_request("grpc");
             } else if method.needs != Needs::Nothing {
                 return Err(needs_credential());
             }

@@ -14,10 +14,10 @@ use kafka_protocol::messages::{
     DescribeAclsRequest, DescribeAclsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use waymark_node_broker::access::{AccessChange, Acl, Operation, Resource, ResourceType};
+use waymark_node_broker::access::{Acl, AclScope, Operation, ResourceType};
 use waymark_proto::failure::{Failure, FailureCode};
 
-use super::error_codes::{NONE, SECURITY_DISABLED, outcome_of};
+use super::error_codes::{SECURITY_DISABLED, outcome_of};
 use super::{KafkaService, deadline};
 
 /// In a filter, every value of a type, an operation or a permission.
@@ -88,12 +88,13 @@ fn acl_of(given: &AclCreation) -> Result<Acl, Failure> {
 }
 
 impl KafkaService {
-    /// Returns the refusal of a whole call. An open node answers like Kafka without an authorizer.
-    fn acls_refused(&self, needed: Operation) -> Option<CodeAndMessage> {
+    /// Returns the ACLs that the caller may touch, or the refusal of a whole call. An open node
+    /// answers like Kafka without an authorizer.
+    fn acl_scope(&self, needed: Operation) -> Result<AclScope, CodeAndMessage> {
         if self.guard.is_open() {
-            return Some((SECURITY_DISABLED, Some(StrBytes::from_static_str(NO_ACLS))));
+            return Err((SECURITY_DISABLED, Some(StrBytes::from_static_str(NO_ACLS))));
         }
-        Some(outcome_of(&self.guard.check(needed, Resource::CLUSTER))).filter(|it| it.0 != NONE)
+        self.guard.acl_scope(needed).map_err(|denial| outcome_of::<()>(&Err(denial)))
     }
 
     pub(super) async fn describe_acls(
@@ -104,7 +105,7 @@ impl KafkaService {
         let answer = |(code, why): CodeAndMessage| {
             DescribeAclsResponse::default().with_error_code(code).with_error_message(why)
         };
-        if let Some(refusal) = self.acls_refused(Operation::Describe) {
+        if let Err(refusal) = self.acl_scope(Operation::Describe) {
             return answer(refusal);
         }
         let filter = DeleteAclsFilter::default()
@@ -139,12 +140,15 @@ impl KafkaService {
     }
 
     pub(super) async fn create_acls(&self, asked: CreateAclsRequest, _: i16) -> CreateAclsResponse {
-        let checked =
-            |given| acl_of(given).and_then(|acl| self.guard.check_acl(&acl).map(|()| acl));
-        let read: Vec<_> = asked.creations.iter().map(checked).collect();
-        let outcomes = match self.acls_refused(Operation::Alter) {
-            Some(refusal) => vec![refusal; read.len()],
-            None => {
+        let outcomes = match self.acl_scope(Operation::Alter) {
+            Err(refusal) => vec![refusal; asked.creations.len()],
+            Ok(scope) => {
+                let checked = |given| {
+                    let acl = acl_of(given)?;
+                    self.guard.check_scope(&scope, &acl)?;
+                    self.guard.check_acl(&acl).map(|()| acl)
+                };
+                let read: Vec<_> = asked.creations.iter().map(checked).collect();
                 let stored =
                     self.alter_acls(read.iter().flatten().cloned().collect(), Vec::new()).await;
                 read.into_iter().map(|acl| outcome_of(&acl.and(stored.clone()))).collect()
@@ -158,9 +162,9 @@ impl KafkaService {
 
     pub(super) async fn delete_acls(&self, asked: DeleteAclsRequest, _: i16) -> DeleteAclsResponse {
         let (mut deleted, filters) = (Vec::new(), &asked.filters);
-        let (code, why) = match self.acls_refused(Operation::Alter) {
-            Some(refusal) => refusal,
-            None => outcome_of(&self.delete_matching(filters).await.map(|found| deleted = found)),
+        let (code, why) = match self.acl_scope(Operation::Alter) {
+            Err(refusal) => refusal,
+            Ok(_) => outcome_of(&self.delete_matching(filters).await.map(|found| deleted = found)),
         };
         // An ACL is reported once, for the first filter that matches it.
         let results = filters.iter().map(|filter| {
@@ -194,6 +198,6 @@ impl KafkaService {
         if add.is_empty() && remove.is_empty() {
             return Ok(());
         }
-        self.guard.change_access(AccessChange::Acls { add, remove }, deadline(0)).await.map(drop)
+        self.guard.alter_acls(add, remove, deadline(0)).await.map(drop)
     }
 }

@@ -21,7 +21,8 @@ use waymark_node_state::batch::{BatchHeader, BatchSequence};
 use waymark_node_state::producer::{backward, forward};
 
 use super::error_codes::{
-    NONE, NOT_LEADER_OR_FOLLOWER, UNKNOWN_PRODUCER_ID, is_retriable_produce, is_sequence_gap,
+    NONE, NOT_LEADER_OR_FOLLOWER, POLICY_VIOLATION, UNKNOWN_PRODUCER_ID, is_retriable_produce,
+    is_sequence_gap,
 };
 
 /// Pairs of producer and partition that one connection tracks; one more evicts another.
@@ -191,7 +192,9 @@ impl EarlierBatches {
                 // A client that gave up on a batch and retries the next one must see the gap.
                 let is_retried =
                     succession == Succession::Adjacent && is_retriable_produce(earlier.code);
-                let inherits = is_retried && is_sequence_gap(own.code);
+                // A final refusal makes clients renumber the earlier batch, which may be stored.
+                let waits = is_sequence_gap(own.code) || own.code == POLICY_VIOLATION;
+                let inherits = is_retried && waits;
                 return if inherits { earlier } else { Failed { since: earlier.since, ..own } };
             }
             // The batches before it were not lost here, so its retry may be the first batch.
@@ -253,6 +256,17 @@ mod tests {
             end(link(&batches, 5), failure);
             assert!(!end(link(&batches, 6), UNKNOWN_PRODUCER_ID).0);
             assert_eq!(end(link(&batches, 6), NONE).0, may_start);
+        }
+    }
+
+    #[test]
+    fn a_limit_is_told_only_once_the_batch_before_has_a_final_answer() {
+        let timed_out = super::super::error_codes::REQUEST_TIMED_OUT;
+        for (earlier, told) in [(timed_out, timed_out), (NONE, POLICY_VIOLATION)] {
+            let batches = PipelinedBatches::default();
+            let (first, second) = (link(&batches, 5), link(&batches, 6));
+            end(first, earlier);
+            assert_eq!(end(second, POLICY_VIOLATION).1, told);
         }
     }
 

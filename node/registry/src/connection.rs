@@ -128,6 +128,9 @@ impl RestConnection {
     async fn log_in(&self, headers: &HeaderMap) -> Result<Arc<Guard>, Failure> {
         let RegistryParts { access, budget, requires_tls, allows_anonymous, .. } = &self.parts;
         let refused = |why| Err(Failure::new(FailureCode::Unauthenticated, why));
+        if let Some(peer) = self.account.tls() {
+            access.check_certificate(&peer).await?;
+        }
         let login = match self.account.tls() {
             None if *requires_tls => return refused("the registry requires TLS: use https"),
             None => Login::default(),
@@ -140,8 +143,9 @@ impl RestConnection {
                 login => login,
             },
         };
-        let guard = access.guard(Caller { login, client_id: String::new(), address: self.address });
+        let guard = access.guard(Caller { login, address: self.address, ..Caller::default() });
         budget.log_in(&self.account, &guard)?;
+        guard.note_request("registry");
         if !guard.pause(Rate::Requests).is_zero() {
             let why = "the quota of requests is used up: slow down, or see `waymark quota list`";
             return Err(Failure::new(FailureCode::Throttled, why));

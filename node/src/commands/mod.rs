@@ -75,10 +75,10 @@ enum NodeCommand {
     Node(node::NodeArguments),
     Dev(dev::DevArguments),
     Demo(demo::DemoArguments),
-    Console(console::ConsoleArguments),
+    Console(Box<console::ConsoleArguments>),
     Recover(recover::RecoverArguments),
     Probe(probe::ProbeArguments),
-    /// Make, show, renew and rotate certificates
+    /// Make, show, renew, rotate and revoke certificates
     #[command(subcommand)]
     Cert(cert::CertCommand),
     /// Copy topics and committed offsets from another cluster, with identical offsets
@@ -93,6 +93,8 @@ enum NodeCommand {
     Access(Box<cli::AccessCall>),
     #[command(flatten)]
     Transaction(Box<cli::TransactionCall>),
+    #[command(flatten)]
+    Login(Box<cli::LoginCall>),
 }
 
 /// A failed command. The message gives the cause and, where possible, the remedy.
@@ -108,8 +110,13 @@ impl CommandFailure {
 
 /// Returns the whole command line.
 fn grammar() -> clap::Command {
-    let with_shared_options =
-        [backup::added_to, console::added_to, mirror::added_to, schema::added_to];
+    let with_shared_options = [
+        backup::added_to,
+        cert::revoke::added_to,
+        console::added_to,
+        mirror::added_to,
+        schema::added_to,
+    ];
     help::laid_out(
         with_shared_options.iter().fold(Arguments::command(), |grammar, add| add(grammar)),
     )
@@ -135,13 +142,19 @@ pub(crate) fn run() -> ExitCode {
         }
         NodeCommand::Dev(arguments) => dev::run(arguments).map(|()| ExitCode::SUCCESS),
         NodeCommand::Demo(arguments) => demo::run(arguments).map(|()| ExitCode::SUCCESS),
-        NodeCommand::Console(arguments) => console::run(arguments, &matches),
+        NodeCommand::Console(arguments) => console::run(*arguments, &matches),
         NodeCommand::Recover(arguments) => recover::run(&arguments).map(|()| ExitCode::SUCCESS),
         NodeCommand::Probe(arguments) => probe::run(&arguments),
-        NodeCommand::Cert(command) => cert::run(command).map(|()| ExitCode::SUCCESS),
+        NodeCommand::Cert(cert::CertCommand::Folder(command)) => {
+            cert::run(command).map(|()| ExitCode::SUCCESS)
+        }
+        NodeCommand::Cert(cert::CertCommand::Revocation(command)) => {
+            return cert::revoke::run(&command, &matches);
+        }
         NodeCommand::Mirror(command) => return mirror::run(&command, &matches),
         NodeCommand::Schema(command) => return schema::run(&command, &matches),
         NodeCommand::Transaction(call) => return cli::run_transaction(*call),
+        NodeCommand::Login(call) => return cli::run_login(*call),
         NodeCommand::Access(call) => return cli::run_access(*call),
         NodeCommand::Client(call) => return cli::run(*call),
     };

@@ -4,10 +4,6 @@
 
 use std::fmt;
 
-use super::command::{CatalogCommand, Command, PartitionRole, TopologyChange};
-use super::groups::GroupChange;
-use super::topic_config::KeySet;
-
 /// One or more entry kinds that were introduced together. The name is stored on disks and in
 /// catalogs, and is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,11 +49,13 @@ pub enum Feature {
     ShareGroups,
     /// Old segments move to a bucket (S36).
     TieredStorage,
+    /// Roles, owners, limits, old passwords, revoked certificates and the audit topic.
+    Teams,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -77,6 +75,7 @@ impl Feature {
         Self::Schemas,
         Self::ShareGroups,
         Self::TieredStorage,
+        Self::Teams,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -102,6 +101,7 @@ impl Feature {
             Self::Schemas => "schemas",
             Self::ShareGroups => "share-groups",
             Self::TieredStorage => "tiered-storage",
+            Self::Teams => "teams",
         }
     }
 
@@ -140,6 +140,9 @@ impl Feature {
             Self::Schemas => "the cluster stores schemas, and a topic may demand a known one",
             Self::ShareGroups => "any number of workers may share a partition, as in a queue",
             Self::TieredStorage => "a topic may move its old segments to object storage",
+            Self::Teams => {
+                "the cluster stores roles, owners, limits and revoked certificates, and may keep an audit topic"
+            }
         }
     }
 
@@ -264,128 +267,6 @@ pub struct UnknownFeature(pub String);
     "the feature {0} is not active yet: `waymark cluster upgrade --finish` activates it once every node runs a program that knows it"
 )]
 pub struct InactiveFeature(pub Feature);
-
-impl Command {
-    /// Returns the feature that must be active before a node writes this command, if any. No match
-    /// here has a wildcard, so that a new command does not compile without a decision.
-    #[must_use]
-    pub fn feature(&self) -> Option<Feature> {
-        let is_for_kafka = match self {
-            Self::Group(entry) => return entry.change.feature(),
-            Self::Catalog(command) => return command.feature(),
-            Self::Compaction(_) => return Some(Feature::Compaction),
-            Self::Share(_) => return Some(Feature::ShareGroups),
-            Self::Mirror(_) => return Some(Feature::Mirror),
-            Self::Tiering(_) => return Some(Feature::TieredStorage),
-            Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
-                if settings.tiering.is_some() =>
-            {
-                return Some(Feature::TieredStorage);
-            }
-            Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
-                if settings.role != PartitionRole::Writable =>
-            {
-                return Some(Feature::Mirror);
-            }
-            Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
-                if settings.compaction.is_some() =>
-            {
-                return Some(Feature::Compaction);
-            }
-            Self::ForgetTransactionalIds { .. } => return Some(Feature::SelectiveIdExpiry),
-            Self::SkipLostValues { .. } => return Some(Feature::RecoveryRaisesCounters),
-            Self::Transaction(_) => return Some(Feature::Transactions),
-            Self::Produce(it) if it.has_transactions() => return Some(Feature::Transactions),
-            Self::Produce(produce) => produce.resumes(),
-            Self::OpenPartitions { inheritance, .. } => inheritance.is_some(),
-            Self::ExpireProducers { keeps_sequences, .. } => *keeps_sequences,
-            Self::CommitOffsets(commit) => commit.allows_negative,
-            Self::AlterPartitions { .. }
-            | Self::ClosePartitions { .. }
-            | Self::AdvanceLogStart { .. }
-            | Self::SetHolds { .. }
-            | Self::DeleteOffsets { .. }
-            | Self::ForgetTopic { .. } => false,
-        };
-        is_for_kafka.then_some(Feature::KafkaCompatibility)
-    }
-
-    /// Returns the features that a program must support to apply this command.
-    #[must_use]
-    pub fn needs(&self) -> Features {
-        if let Self::Catalog(
-            CatalogCommand::ActivateFeatures { features }
-            | CatalogCommand::Topology(TopologyChange::FinishUpgrade { features, .. }),
-        ) = self
-        {
-            return *features;
-        }
-        self.feature().into_iter().collect()
-    }
-}
-
-impl GroupChange {
-    fn feature(&self) -> Option<Feature> {
-        match self {
-            Self::ResetInPlace(_) => Some(Feature::ResetKeepsHandOff),
-            Self::Rebalance(_) => Some(Feature::ClientAssignedGroups),
-            Self::JoinShare(_) | Self::ResetShare(_) => Some(Feature::ShareGroups),
-            Self::Racks(_) => Some(Feature::RackAwareAssignment),
-            Self::Join(join) => join.protocol.as_ref().map(|_| Feature::KafkaCompatibility),
-            Self::Release(_)
-            | Self::Leave { .. }
-            | Self::Expel { .. }
-            | Self::Overdue { .. }
-            | Self::Topics { .. }
-            | Self::Reset(_)
-            | Self::Delete
-            | Self::AnnounceExpiry { .. }
-            | Self::Expire => None,
-        }
-    }
-}
-
-impl CatalogCommand {
-    fn feature(&self) -> Option<Feature> {
-        let is_for_kafka = match self {
-            Self::CreateTopic { keys, .. } | Self::AlterTopic { keys, .. } => match keys {
-                KeySet::Original => false,
-                KeySet::Kafka => true,
-                KeySet::Compaction => return Some(Feature::Compaction),
-                KeySet::LargeMessageLimit => return Some(Feature::LargeMessageLimit),
-                KeySet::ReadOnly => return Some(Feature::Mirror),
-                KeySet::Schemas => return Some(Feature::Schemas),
-                KeySet::Tiering => return Some(Feature::TieredStorage),
-            },
-            Self::AlterGroup { .. } => return Some(Feature::ShareGroups),
-            Self::ClaimBucket { .. } => return Some(Feature::TieredStorage),
-            Self::Schema(_) => return Some(Feature::Schemas),
-            Self::Mirror { .. } => return Some(Feature::Mirror),
-            Self::ScatterSlots => return Some(Feature::ScatteredSlots),
-            Self::Topology(TopologyChange::DeclareLost { .. }) => {
-                return Some(Feature::DeclaredDiskLoss);
-            }
-            Self::Topology(_) => return Some(Feature::Elastic),
-            Self::Audited(_, inner) if inner.feature() > Some(Feature::AccessControl) => {
-                return inner.feature();
-            }
-            Self::Access(_) | Self::Audited(..) => return Some(Feature::AccessControl),
-            Self::DeleteTopic { successor_epoch, .. } => successor_epoch.is_some(),
-            Self::BootstrapCluster { .. }
-            | Self::CreatePool { .. }
-            | Self::ShardInitialized { .. }
-            | Self::TopicStep { .. }
-            | Self::AddPartitions { .. }
-            | Self::PreferLeader { .. }
-            | Self::AdmitDisk { .. }
-            | Self::ReplaceReplica { .. }
-            | Self::ReplicaReplaced { .. }
-            | Self::ActivateFeatures { .. }
-            | Self::AllocateProducerIds { .. } => false,
-        };
-        is_for_kafka.then_some(Feature::KafkaCompatibility)
-    }
-}
 
 #[cfg(test)]
 mod tests {

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `command`, `reply` | inputs and outputs |
 //! | `codec` | commands as bytes of a Raft entry |
-//! | `feature` | kinds of entries that not every program knows |
+//! | `feature`, `needed_features` | kinds of entries that not every program knows |
 //! | `shard` | the whole state, one line per command |
 //! | `leader` | the latest leader and the leader count |
 //! | `partition_table`, `partition`, `log_start`, `batch`, `producer` | offsets, stamps, segments, idempotence |
@@ -40,6 +40,7 @@ mod leader;
 mod log_start;
 pub mod majority;
 pub mod mirror;
+mod needed_features;
 pub mod offsets;
 pub mod partition;
 mod partition_table;

@@ -222,6 +222,9 @@ pub enum Refusal {
     /// The partition has changed since the leader planned this step.
     #[error("the partition has changed since the pass began")]
     Outdated,
+    /// A tenant would have more partitions than its limit.
+    #[error("{0}")]
+    PartitionLimit(String),
     /// A rule of transactions is broken.
     #[error(transparent)]
     Transaction(#[from] TransactionRefusal),

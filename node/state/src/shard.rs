@@ -296,6 +296,9 @@ impl ShardState {
         let goes = match &command {
             // Its partitions would stay closed: the shards remember the id.
             CatalogCommand::CreateTopic { topic, .. }
+            | CatalogCommand::AuditTopic(crate::access::AuditTopicChange::Enable {
+                topic, ..
+            })
             | CatalogCommand::Mirror { topic, change: MirrorChange::Create { .. } }
                 if self.deleted.contains(*topic) && catalog.topic(*topic).is_none() =>
             {

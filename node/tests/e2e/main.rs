@@ -13,6 +13,7 @@ macro_rules! skipped {
 }
 
 mod admin;
+mod audit_topic;
 mod backup;
 mod bucket_backup;
 mod bucket_commands;

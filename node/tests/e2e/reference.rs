@@ -16,7 +16,7 @@ use crate::metrics::get;
 
 const REWRITE: &str = "WAYMARK_REWRITE_REFERENCE";
 /// The labels of the metrics that have no series in a quiet cluster.
-const RARE_SERIES: [(&str, &str); 17] = [
+const RARE_SERIES: [(&str, &str); 22] = [
     ("waymark_tls_certificate_expiry_seconds", "certificate"),
     ("waymark_produce_failures_total", "code"),
     ("waymark_fetch_failures_total", "code"),
@@ -25,6 +25,11 @@ const RARE_SERIES: [(&str, &str); 17] = [
     ("waymark_partition_dirty_bytes", "topic, partition"),
     ("waymark_partition_last_compaction_timestamp_seconds", "topic, partition"),
     ("waymark_partition_tier_bytes", "topic, partition, tier"),
+    ("waymark_tenant_partitions", "prefix"),
+    ("waymark_tenant_max_partitions", "prefix"),
+    ("waymark_tenant_stored_bytes", "prefix"),
+    ("waymark_tenant_max_stored_bytes", "prefix"),
+    ("waymark_tenant_unmeasured_partitions", "prefix"),
     ("waymark_mirror_lag_records", "topic, partition"),
     ("waymark_mirror_lag_seconds", "topic, partition"),
     ("waymark_mirror_problem", "topic, partition"),

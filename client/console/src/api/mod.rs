@@ -2,6 +2,7 @@
 //! because a group's may have a slash. Unknown is null, and times are Unix ms.
 
 mod access;
+mod audit;
 mod charts;
 mod groups;
 mod mirrors;
@@ -9,6 +10,7 @@ mod nodes;
 mod overview;
 mod records;
 mod resets;
+mod roles;
 mod schemas;
 mod shares;
 mod table;
@@ -88,9 +90,12 @@ pub(crate) async fn read(path: &str, call: &ApiCall) -> ApiResult {
         "mirror/status" => mirrors::status,
         "transaction/list" => transactions::list,
         "cluster/describe" => nodes::describe,
+        "audit/list" => audit::list,
         "user/list" => access::users,
         "acl/list" => access::acls,
         "acl/test" => access::test,
+        "role/list" => roles::list,
+        "limit/list" => access::limits,
     }
 }
 
@@ -114,11 +119,15 @@ pub(crate) async fn change(path: &str, call: &ApiCall) -> ApiResult {
         "cluster/change" => nodes::change,
         "cluster/transfer" => nodes::transfer,
         "cluster/verify" => nodes::verify,
+        "audit/set" => audit::set,
         "user/add" => access::add_user,
         "user/password" => access::set_password,
         "user/remove" => access::remove_user,
         "acl/add" => access::add_acls,
         "acl/remove" => access::remove_acls,
+        "role/add" => roles::add,
+        "role/remove" => roles::remove,
+        "limit/set" => access::set_limit,
     }
 }
 

@@ -61,7 +61,7 @@ test('a new user gets access, and loses it in an open tab', async () => {
   await sees(audit, 'No topics yet');
 
   await show(admin, 'access?tab=acls');
-  const dialog = await dialogOf(admin, 'Add ACL', { User: 'audit', Role: 'consumer', Topic: 'sales.*', Group: 'audit' });
+  const dialog = await dialogOf(admin, 'Add ACL', { User: 'audit', Rights: 'consumer', Topic: 'sales.*', Group: 'audit' });
   await sees(dialog, 'Covers 2 topics now: sales.orders, sales.refunds');
   await checkAccessibility(admin);
   const line = await copiedCommand(admin, dialog);
@@ -81,12 +81,25 @@ test('a new user gets access, and loses it in an open tab', async () => {
   await sees(audit, 'Log in to Waymark');
 });
 
+test('a role is given and taken in the console, and its owner changes the ACLs of its prefix', async () => {
+  await cluster.run('acl allow Role:hr --as owner --prefix staff');
+  const [admin, sales] = [await logIn('admin', 'access?tab=roles'), await logIn('sales', 'access?tab=acls')];
+  await button(await dialogOf(admin, 'Give role', { Role: 'hr', User: 'sales' }), 'Give').click();
+  await sees(sales, 'Role:hr');
+  await checkAccessibility(admin);
+  await button(await dialogOf(sales, 'Add ACL', { User: 'Role:temps', Topic: 'staff.new' }), 'Add').click();
+  await sees(sales, 'Role:temps');
+  await button(admin, 'Remove').click();
+  await button(admin.getByRole('dialog'), 'Remove').click();
+  await sees(admin, 'No user has a role yet');
+});
+
 test('a hidden lag is unknown, a user is shut out in one step, and an overruled ACL gets a warning', async () => {
   await cluster.run('offsets commit payroll staff --to 0');
   await cluster.run('acl allow sales describe --group payroll');
   const [sales, admin] = [await logIn('sales', 'group?name=payroll'), await logIn('admin', 'access?tab=acls')];
   await sees(sales, 'their offsets and lag are unknown');
-  await button(await dialogOf(admin, 'Add ACL', { User: 'sales', Role: 'nobody' }), 'Add').click();
+  await button(await dialogOf(admin, 'Add ACL', { User: 'sales', Rights: 'nobody' }), 'Add').click();
   await sees(sales, 'an ACL denies it');
   await button(await dialogOf(admin, 'Add ACL', { User: 'sales', Topic: 'staff' }), 'Add').click();
   await sees(admin, 'a new ACL does not give its right');

@@ -20,14 +20,14 @@ afterEach(async () => {
 });
 after(() => browser.close());
 
-/** Opens a page in a browser of its own. @param {string} url @param {import('playwright-core').BrowserContextOptions} [options] */
-export async function open(url, options = {}) {
+/** Opens a page in a browser of its own. @param {string} url @param {import('playwright-core').BrowserContextOptions} [options] @param {string} [provider] The origin of a sign-on. */
+export async function open(url, options = {}, provider = '') {
   const usual = { viewport: { width: 1440, height: 900 }, timezoneId: 'UTC', permissions: ['clipboard-read', 'clipboard-write'] };
   const tab = await (await browser.newContext({ ...usual, ...options })).newPage();
   tab.setDefaultTimeout(PATIENCE_MS);
   tab.on('pageerror', (error) => faults.push(error.stack ?? error.message));
   tab.on('console', (message) => message.type() === 'error' && !message.text().startsWith('Failed to load resource') && faults.push(message.text()));
-  tab.on('request', (request) => new URL(request.url()).origin !== new URL(url).origin && faults.push(request.url()));
+  tab.on('request', (request) => ![new URL(url).origin, provider].includes(new URL(request.url()).origin) && faults.push(request.url()));
   await tab.goto(url);
   return tab;
 }

@@ -44,8 +44,8 @@ export class Cluster {
   /** @type {NodeJS.ProcessEnv} */
   env = { ...process.env, PATH: `${dirname(PROGRAM)}:${process.env.PATH}` };
 
-  /** @param {{ nodes?: number, racks?: string[], secure?: boolean, shards?: number, consoleHost?: string, bucket?: boolean }} [options] */
-  static async start({ nodes = 1, racks = [], secure = false, shards = 1, consoleHost = '127.0.0.1', bucket = false } = {}) {
+  /** @param {{ nodes?: number, racks?: string[], secure?: boolean, shards?: number, consoleHost?: string, bucket?: boolean, variables?: Record<string, string> }} [options] `variables` are settings of the nodes. */
+  static async start({ nodes = 1, racks = [], secure = false, shards = 1, consoleHost = '127.0.0.1', bucket = false, variables = {} } = {}) {
     const cluster = new Cluster();
     process.on('exit', () => cluster.stop());
     for (let at = 0; at < nodes; at += 1) {
@@ -56,6 +56,7 @@ export class Cluster {
     const certs = join(cluster.folder, 'certs');
     if (secure) {
       await cluster.run(['cert', 'init', certs]);
+      for (let node = 2; node <= nodes; node += 1) await cluster.run(['cert', 'node', certs, String(node), '--host', '127.0.0.1']);
       cluster.env.WAYMARK_PROFILE = join(certs, 'user-admin/profile.properties');
     }
     const listed = cluster.ports.map(({ client, peer, kafka }, at) =>
@@ -70,17 +71,17 @@ export class Cluster {
       ${bucket ? `bucket.url = "file://${cluster.folder}/bucket"\nbroker.retention_interval = "200 ms"` : ''}
       metrics.address = "off"
       console.address = "${consoleHost}:${ports.console}"
-      ${secure ? `tls.dir = "${certs}/node-${at + 1}"\nauth = { mode = "enforce", super_users = ["User:admin"] }` : ''}`));
+      ${secure ? `tls.dir = "${certs}/node-${at + 1}"\nauth = { mode = "enforce", super_users = ["User:admin"] }` : ''}`, variables));
     await cluster.run('cluster health --wait 60s');
     return cluster;
   }
 
-  /** @param {number} node @param {string} settings */
-  #boot(node, settings) {
+  /** @param {number} node @param {string} settings @param {Record<string, string>} variables */
+  #boot(node, settings, variables) {
     const [config, log] = ['toml', 'log'].map((ending) => join(this.folder, `node-${node}.${ending}`));
     writeFileSync(config, settings);
     // The node ends with this process. It wants a pipe for that, and Node.js gives a socket.
-    const child = spawn('bash', ['-c', 'exec "$@" < <(cat)', '-', PROGRAM, 'node', '--until-stdin-closes', '--config', config], { stdio: ['pipe', 'ignore', openSync(log, 'a')] });
+    const child = spawn('bash', ['-c', 'exec "$@" < <(cat)', '-', PROGRAM, 'node', '--until-stdin-closes', '--config', config], { env: { ...process.env, ...variables }, stdio: ['pipe', 'ignore', openSync(log, 'a')] });
     child.on('exit', (code) => {
       if (code) throw new Error(`node ${node} ended with ${code}: ${readFileSync(log, 'utf8').slice(-2000)}`);
     });

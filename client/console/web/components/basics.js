@@ -109,7 +109,7 @@ export function useRefusal(resource, resourceName) {
   const { data } = usePoll(site.info.read_only ? null : 'rights', { resource, name: resourceName }, 10000);
   return (operation) => {
     if (site.info.read_only) return 'This console is read-only';
-    return data?.denied.includes(operation) ? `You need the right ${operation} on this ${resource}` : null;
+    return data?.denied.includes(operation) ? `You need the right ${operation} on ${resource === 'cluster-operations' ? "the cluster's operations" : `this ${resource}`}` : null;
   };
 }
 

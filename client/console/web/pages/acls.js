@@ -9,31 +9,35 @@ import { Filter, PagedTable, useTable } from '../components/table.js';
 import { nodeNames, plural, sentence } from '../format.js';
 import { html } from '../html.js';
 import { usePoll, useSettled } from '../poll.js';
-import { notify } from '../site.js';
+import { notify, site } from '../site.js';
 
 /** @param {string[]} words */
 const choices = (words) => words.map((word) => [word, sentence(word.replaceAll('-', ' '))]);
 const OPERATIONS = choices(['read', 'write', 'create', 'delete', 'alter', 'describe', 'describe-configs', 'alter-configs', 'idempotent-write', 'cluster-action', 'all']);
 const RESOURCES = choices(['topic', 'group', 'transactional-id', 'cluster']);
+const RESOURCES_AND_DUTIES = [...RESOURCES, ['cluster-operations', 'Cluster operations'], ['acls', 'ACLs of a prefix']];
 const PRESETS = [['producer', 'Producer: writes to a topic'], ['consumer', 'Consumer: reads a topic in a group'], ['nobody', 'Shut out: may do nothing'], ['other', 'Something else']];
 
 /** @param {Acl} acl */
 const pattern = (acl) => acl.name + (acl.prefixed ? '*' : '');
 /** @param {Acl} acl */
-const userOf = (acl) => acl.principal.replace(/^User:/, '');
+const userOf = (acl) => acl.principal.replace(/^User:(?!User:|Role:)/, '');
+/** @param {string} resource */
+const hasName = (resource) => !resource.startsWith('cluster');
 /** @param {Acl} acl */
-const resourceText = (acl) => (acl.resource === 'cluster' ? 'the cluster' : html`${acl.resource} <code>${name(pattern(acl))}</code>`);
+const resourceText = (acl) => ({ cluster: 'the cluster', 'cluster-operations': "the cluster's operations" }[acl.resource]
+  ?? html`${acl.resource === 'acls' ? 'the ACLs of' : acl.resource} <code>${name(pattern(acl))}</code>`);
 /** @param {Acl} acl */
 export const aclText = (acl) => html`${acl.denies ? 'may not' : 'may'} ${acl.operation} ${resourceText(acl)}`;
 
 /** A star at the end of a name stands for any rest. @param {string} user @param {string} operation @param {string} resource @param {string} text @returns {Acl} */
 function aclOf(user, operation, resource, text, denies = false) {
-  const prefixed = resource !== 'cluster' && text.length > 1 && text.endsWith('*');
-  return { principal: `User:${user}`, denies, operation, resource, name: resource === 'cluster' ? '' : prefixed ? text.slice(0, -1) : text, prefixed };
+  const prefixed = hasName(resource) && text.length > 1 && text.endsWith('*');
+  return { principal: /^(User|Role):/.test(user) ? user : `User:${user}`, denies, operation, resource, name: !hasName(resource) ? '' : prefixed ? text.slice(0, -1) : text, prefixed };
 }
 
 /** @param {string} verb @param {Acl} acl */
-const aclCommand = (verb, acl) => command(`acl ${verb}`, [userOf(acl), acl.operation], { [acl.resource]: acl.resource === 'cluster' || pattern(acl) });
+const aclCommand = (verb, acl) => command(`acl ${verb}`, [userOf(acl), acl.operation], { [acl.resource]: !hasName(acl.resource) || pattern(acl) });
 
 /** Shows the warnings about a change, and the nodes that have not confirmed it. @param {AccessChanged} changed */
 export function caveats({ unconfirmed_nodes: nodes, warnings }) {
@@ -75,14 +79,14 @@ export function AddAcl(props) {
   const lines = isShutOut ? [command('acl deny', [user, 'all'], { 'all-resources': true })] : acls.map((acl) => aclCommand(acl.denies ? 'deny' : 'allow', acl));
   return html`<${ChangeDialog} title="Add ACL" verb="Add" command=${lines.includes(null) ? null : lines.join(' && ')}
     submit=${async () => caveats(await change('acl/add', acls)) ?? notify('ACL added')}>
-    <${Field} label="User" required value=${user} set=${setUser} hint="A * is everybody who has authenticated" />
-    <${Field} label="Role" options=${PRESETS} value=${preset} set=${setPreset} />
+    <${Field} label="User" required value=${user} set=${setUser} hint="Or a role, as Role:NAME. A * is everybody who has authenticated" />
+    <${Field} label="Rights" options=${PRESETS} value=${preset} set=${setPreset} />
     ${preset === 'other' && html`<div class="row">
       <${Field} grow label="Effect" options=${choices(['allow', 'deny'])} value=${effect} set=${setEffect} />
       <${Field} grow label="Operation" options=${OPERATIONS} value=${operation} set=${setOperation} />
-      <${Field} grow label="Resource" options=${RESOURCES} value=${chosen} set=${setChosen} />
+      <${Field} grow label="Resource" options=${RESOURCES_AND_DUTIES} value=${chosen} set=${setChosen} />
     </div>`}
-    ${resource !== 'cluster' && !isShutOut && html`<${NameField} label=${sentence(resource.replace('-', ' '))} resource=${resource} value=${text} set=${setText} />`}
+    ${hasName(resource) && !isShutOut && html`<${NameField} label=${sentence(resource.replace('-', ' '))} resource=${resource} value=${text} set=${setText} />`}
     ${preset === 'consumer' && html`<${NameField} label="Group" resource="group" value=${group} set=${setGroup} />`}
   <//>`;
 }
@@ -98,7 +102,7 @@ export function TestAccess() {
   const [operation, setOperation] = useState('read');
   const [resource, setResource] = useState('topic');
   const [text, setText] = useState('');
-  const acl = { ...aclOf(user, operation, resource, text), name: resource === 'cluster' ? '' : text, prefixed: false };
+  const acl = { ...aclOf(user, operation, resource, text), name: hasName(resource) ? text : '', prefixed: false };
   const submit = async () => {
     /** @type {{ allowed: boolean, super_user: boolean, deciding: Maybe<Acl> }} */
     const { allowed, super_user: isSuper, deciding } = await get('acl/test', { principal: acl.principal, operation, resource, name: acl.name });
@@ -109,9 +113,9 @@ export function TestAccess() {
     <${Field} label="User" required value=${user} set=${setUser} />
     <div class="row">
       <${Field} grow label="Operation" options=${OPERATIONS} value=${operation} set=${setOperation} />
-      <${Field} grow label="Resource" options=${RESOURCES} value=${resource} set=${setResource} />
+      <${Field} grow label="Resource" options=${RESOURCES_AND_DUTIES} value=${resource} set=${setResource} />
     </div>
-    ${resource !== 'cluster' && html`<${Field} label="Name" required value=${text} set=${setText} />`}
+    ${hasName(resource) && html`<${Field} label="Name" required value=${text} set=${setText} />`}
   <//>`;
 }
 
@@ -122,7 +126,10 @@ export const ModeBanner = ({ mode }) => (mode && mode !== 'enforce'
 
 /** All ACLs, or those that cover a topic. @param {{ topic?: string }} props */
 export function AclTable({ topic }) {
-  const [polled, refusal] = [useTable('acl/list', { topic }), useRefusal('cluster')('alter')];
+  const [polled, refusalOf] = [useTable('acl/list', { topic }), useRefusal('cluster')];
+  // Only an owner gets a list without the right to describe the cluster, and may change all of it.
+  const isOwner = polled.data && refusalOf('describe') && !site.info.read_only;
+  const refusal = isOwner ? null : refusalOf('alter');
   /** @type {import('../components/table.js').Column<Acl>[]} */
   const columns = [
     { label: 'Resource', cell: resourceText },

@@ -124,7 +124,7 @@ function MapCard({ map }) {
 export default function NodesPage() {
   /** @type {import('../poll.js').Polled<ClusterMap>} */
   const { data: map, error } = usePoll('cluster/describe');
-  const refusal = useRefusal('cluster')('alter');
+  const refusal = useRefusal('cluster-operations')('alter');
   const head = html`<${PageHead} title="Nodes" command=${command('cluster describe')}>
     <${Action} refusal=${refusal} dialog=${html`<${VerifyReplicas} />`}>Verify replicas<//>
   <//>`;

@@ -59,7 +59,7 @@ function tierColumns({ rows }) {
 
 /** @param {TabProps} props */
 function Partitions({ topic, refusal }) {
-  const clusterRefusal = useRefusal('cluster');
+  const clusterRefusal = useRefusal('cluster-operations');
   /** @type {import('../components/table.js').Column<PartitionRow>[]} */
   const columns = [
     { label: 'Partition', cell: (it) => html`<a href=${href('topic', { name: topic.name, partition: it.partition })}>Partition ${it.partition}</a>` },

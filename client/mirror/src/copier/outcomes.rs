@@ -150,8 +150,8 @@ impl Copier {
         // The topic may have been promoted or deleted, which the next check finds out.
         // Only the refusal of a full tenant names a limit, and that one deserves a warning.
         let is_full = refusal.as_ref().is_some_and(|refusal| refusal.limit.is_some());
-        let is_changed =
-            (error.is(ErrorCode::PolicyViolation) && !is_full) || error.is(ErrorCode::TopicNotFound);
+        let is_changed = (error.is(ErrorCode::PolicyViolation) && !is_full)
+            || error.is(ErrorCode::TopicNotFound);
         let error = MirrorError::from(error);
         let pause =
             if is_changed { 4 * RETRY_PAUSE } else { pause_after(&self.mirror, at, &error) };

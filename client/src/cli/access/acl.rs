@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use waymark_proto::printable::printable;
 
 use super::changed::report;
+use super::grant::{GrantArguments, RESOURCES};
 use super::user::user_name;
 use crate::admin::{Acl, AclList, AclOperation, AclResource, Admin};
 use crate::cli::exit::{EXIT_CODES, Exit, Failure};
@@ -29,23 +30,36 @@ const AT_ONCE: usize = 10_000;
 
 #[derive(Debug, Clone, Subcommand)]
 pub(in crate::cli) enum AclCommand {
-    /// Allow a user operations
-    Allow(Rule),
-    /// Deny a user operations, whatever other ACLs allow
+    /// Allow a user or a role operations, or a ready-made set of them
+    #[command(after_help = EXIT_CODES, group = ArgGroup::new("some").required(true).multiple(true).args(RESOURCES).arg("kind"))]
+    Allow {
+        /// The user, or Role:NAME; '*' is everybody who has authenticated, and ANONYMOUS everybody
+        /// else
+        #[arg(value_name = "USER", value_parser = principal)]
+        principal: String,
+        /// The operations; read, write, delete and alter include describe
+        #[arg(required_unless_present = "kind", value_name = "OPERATION,…", value_delimiter = ',', value_parser = operation())]
+        operations: Vec<AclOperation>,
+        #[command(flatten)]
+        resources: Resources,
+        #[command(flatten)]
+        grant: GrantArguments,
+    },
+    /// Deny a user or a role operations, whatever other ACLs allow
     Deny(Rule),
     /// List all ACLs, or those of a user or of some resources
     #[command(after_help = EXIT_CODES)]
     List {
-        /// Only the ACLs that name this user
+        /// Only the ACLs that name this user, or this Role:NAME
         #[arg(value_name = "USER", value_parser = principal)]
         principal: Option<String>,
         #[command(flatten)]
         resources: Resources,
     },
     /// Remove a user's ACLs: those that name these operations and resources, or all
-    #[command(after_help = EXIT_CODES, group = ArgGroup::new("which").required(true).multiple(true).args(["operations", "topic", "group", "transactional_id", "cluster", "all_resources", "all"]))]
+    #[command(after_help = EXIT_CODES, group = ArgGroup::new("which").required(true).multiple(true).args(RESOURCES).args(["operations", "kind", "all"]))]
     Remove {
-        /// The user
+        /// The user, or Role:NAME
         #[arg(value_name = "USER", value_parser = principal)]
         principal: String,
         /// Only ACLs of these operations
@@ -53,8 +67,10 @@ pub(in crate::cli) enum AclCommand {
         operations: Vec<AclOperation>,
         #[command(flatten)]
         resources: Resources,
+        #[command(flatten)]
+        grant: GrantArguments,
         /// Every ACL of the user
-        #[arg(long, conflicts_with_all = ["operations", "topic", "group", "transactional_id", "cluster", "all_resources"])]
+        #[arg(long, conflicts_with_all = RESOURCES, conflicts_with_all = ["operations", "kind"])]
         all: bool,
     },
     /// Say whether a user may do something, and which ACL decides; exit code 1 if not
@@ -63,9 +79,9 @@ pub(in crate::cli) enum AclCommand {
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
-#[command(group = ArgGroup::new("some").required(true).multiple(true).args(["topic", "group", "transactional_id", "cluster", "all_resources"]))]
+#[command(group = ArgGroup::new("some").required(true).multiple(true).args(RESOURCES))]
 pub(in crate::cli) struct Rule {
-    /// The user; '*' is everybody who has authenticated, and ANONYMOUS everybody else
+    /// The user, or Role:NAME; '*' is everybody who has authenticated, and ANONYMOUS everybody else
     #[arg(value_name = "USER", value_parser = principal)]
     principal: String,
     /// The operations; read, write, delete and alter include describe
@@ -89,6 +105,12 @@ pub(in crate::cli) struct Resources {
     /// The cluster
     #[arg(long)]
     cluster: bool,
+    /// The cluster's nodes, moves and upgrades, which an operator alters
+    #[arg(long)]
+    cluster_operations: bool,
+    /// The ACLs of a prefix, such as 'pay-*', which its owner alters
+    #[arg(long, value_name = "PREFIX*")]
+    acls: Vec<String>,
     /// Every topic, group and transactional id, and the cluster; `acl deny USER all
     /// --all-resources` shuts a user out
     #[arg(long, conflicts_with_all = ["topic", "group", "transactional_id", "cluster"])]
@@ -96,6 +118,9 @@ pub(in crate::cli) struct Resources {
 }
 
 fn principal(text: &str) -> Result<String, String> {
+    if text.starts_with("Role:") {
+        return Ok(text.to_owned());
+    }
     user_name(text).map(|name| format!("User:{name}"))
 }
 
@@ -114,19 +139,25 @@ impl Resources {
     /// Returns each resource, and whether its name is a prefix.
     fn each(&self) -> Vec<(AclResource, bool)> {
         let types = [
-            (&self.topic, AclResource::Topic as fn(String) -> AclResource),
-            (&self.group, AclResource::Group),
-            (&self.transactional_id, AclResource::TransactionalId),
+            (&self.topic, self.all_resources, AclResource::Topic as fn(String) -> AclResource),
+            (&self.group, self.all_resources, AclResource::Group),
+            (&self.transactional_id, self.all_resources, AclResource::TransactionalId),
+            // The right to the cluster includes that to its ACLs.
+            (&self.acls, false, AclResource::Acls),
         ];
-        let named = types.into_iter().flat_map(|(names, resource)| {
-            let names = names.iter().map(String::as_str).chain(self.all_resources.then_some("*"));
+        let named = types.into_iter().flat_map(|(names, has_all, resource)| {
+            let names = names.iter().map(String::as_str).chain(has_all.then_some("*"));
             names.map(move |name| {
                 let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
                 (resource(prefix.unwrap_or(name).to_owned()), prefix.is_some())
             })
         });
         let has_cluster = self.cluster || self.all_resources;
-        named.chain(has_cluster.then_some((AclResource::Cluster, false))).collect()
+        let unnamed = [
+            has_cluster.then_some(AclResource::Cluster),
+            self.cluster_operations.then_some(AclResource::ClusterOperations),
+        ];
+        named.chain(unnamed.into_iter().flatten().map(|resource| (resource, false))).collect()
     }
 
     /// Refuses the patterns of a shell. `list` and `remove` take them, because older nodes have
@@ -212,7 +243,13 @@ pub(super) async fn run(
     out: &mut Output,
 ) -> Result<Exit, Failure> {
     match command {
-        AclCommand::Allow(rule) => add(rule.acls(false)?, admin, out).await,
+        AclCommand::Allow { principal, operations, resources, grant } => {
+            let acls = match grant.chosen()? {
+                Some(grant) => grant.acls(&principal),
+                None => Rule { principal, operations, resources }.acls(false)?,
+            };
+            add(acls, admin, out).await
+        }
         AclCommand::Deny(rule) => add(rule.acls(true)?, admin, out).await,
         AclCommand::Test(rule) => test(rule.acls(false)?, admin, out).await,
         AclCommand::List { principal, resources } => {
@@ -221,9 +258,11 @@ pub(super) async fn run(
             note_mode(&mode);
             Ok(Exit::Done)
         }
-        AclCommand::Remove { principal, operations, resources, .. } => {
+        AclCommand::Remove { principal, operations, resources, grant, .. } => {
+            let granted = grant.chosen()?.map(|grant| grant.acls(&principal));
             let mut acls = selected(admin, Some(&principal), &resources).await?.acls;
             acls.retain(|acl| operations.is_empty() || operations.contains(&acl.operation));
+            acls.retain(|acl| granted.as_ref().is_none_or(|granted| granted.contains(acl)));
             let mut changed = None;
             for part in acls.chunks(AT_ONCE) {
                 changed = Some(admin.remove_acls(part.to_vec()).await?);
@@ -250,7 +289,11 @@ async fn test(asked: Vec<Acl>, admin: &Admin, out: &mut Output) -> Result<Exit, 
         }
         let verdict = admin.test_acls(&acl.principal, acl.operation, acl.resource.clone()).await?;
         let why = match &verdict.deciding {
-            Some(deciding) => format!("by the ACL: {}", columns(deciding).join(" ")),
+            Some(deciding) => {
+                let role = deciding.principal.strip_prefix("Role:");
+                let role = role.map(|role| format!("through the role {}, ", printable(role)));
+                format!("{}by the ACL: {}", role.unwrap_or_default(), columns(deciding).join(" "))
+            }
             None if verdict.is_super_user => "as a super user".to_owned(),
             None => "for no ACL allows it".to_owned(),
         };
@@ -261,6 +304,7 @@ async fn test(asked: Vec<Acl>, admin: &Admin, out: &mut Output) -> Result<Exit, 
         results.push(json!({
             "operation": operation, "resource_type": kind, "name": name, "allowed": verdict.is_allowed,
             "super_user": verdict.is_super_user, "deciding": verdict.deciding.as_ref().map(object),
+            "role": verdict.deciding.as_ref().and_then(|acl| acl.principal.strip_prefix("Role:")),
         }));
         (mode, exit) = (verdict.mode, if verdict.is_allowed { exit } else { Exit::Refused });
     }

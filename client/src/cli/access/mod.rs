@@ -1,8 +1,11 @@
-//! `user`, `acl` and `quota`: who may do what, and how fast.
+//! `user`, `acl`, `role` and `quota`: who may do what, and how fast.
 
 mod acl;
+mod audit;
 mod changed;
+mod grant;
 mod quota;
+mod role;
 mod user;
 
 use clap::Subcommand;
@@ -20,9 +23,15 @@ pub(super) enum AccessCommand {
     /// Allow and deny operations on topics, groups and the cluster
     #[command(subcommand)]
     Acl(acl::AclCommand),
-    /// Limit the bytes and requests of users and client ids
+    /// Give roles to users, and take them away
+    #[command(subcommand)]
+    Role(role::RoleCommand),
+    /// Limit the rates of users and client ids, and the partitions and bytes of tenants
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
+    /// Enable and disable the audit topic, and show its records
+    #[command(subcommand)]
+    Audit(audit::AuditCommand),
 }
 
 pub(super) async fn run(
@@ -33,6 +42,8 @@ pub(super) async fn run(
     match command {
         AccessCommand::User(command) => user::run(command, &admin, context.out).await,
         AccessCommand::Acl(command) => acl::run(command, &admin, context.out).await,
+        AccessCommand::Role(command) => role::run(command, &admin, context.out).await,
+        AccessCommand::Audit(command) => audit::run(command, &admin, context.out).await,
         AccessCommand::Quota(command) => quota::run(command, &admin, context.out).await,
     }
 }

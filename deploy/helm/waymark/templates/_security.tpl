@@ -67,6 +67,21 @@ WAYMARK_REGISTRY_ADDRESS: 0.0.0.0:8081
 WAYMARK_CONSOLE_ADDRESS: 0.0.0.0:7301
 WAYMARK_CONSOLE_HOSTS: {{ include "waymark.consoleHosts" . }}
 {{- end }}
+{{- with (.Values.console).trustedProxies }}
+WAYMARK_CONSOLE_TRUSTED_PROXIES: {{ toJson . }}
+{{- end }}
+{{- with ((.Values.console).signOn).clientId }}
+WAYMARK_CONSOLE_OIDC_CLIENT_ID: {{ quote . }}
+{{- end }}
+{{- if ((.Values.console).signOn).secretName }}
+WAYMARK_CONSOLE_OIDC_CLIENT_SECRET_FILE: /etc/waymark/sign-on/client-secret
+{{- end }}
+{{- with ((.Values.console).signOn).scope }}
+WAYMARK_CONSOLE_OIDC_SCOPE: {{ quote . }}
+{{- end }}
+{{- with ((.Values.console).signOn).parameters }}
+WAYMARK_CONSOLE_OIDC_PARAMETERS: {{ quote . }}
+{{- end }}
 {{- end }}
 
 {{- /* Fails for values with which the nodes would not start, or would be less secure than the values say. */}}
@@ -85,6 +100,10 @@ WAYMARK_CONSOLE_HOSTS: {{ include "waymark.consoleHosts" . }}
 {{- end }}
 {{- if and (.Values.console).expose (ne (toString (.Values.auth).mode) "enforce") }}
 {{- fail "console.expose would open the console to everybody: set a certificate and auth.mode=enforce, or use kubectl port-forward" }}
+{{- end }}
+{{- $signOn := (.Values.console).signOn | default dict }}
+{{- if and (or $signOn.clientId $signOn.secretName $signOn.scope $signOn.parameters) (not (and $signOn.clientId (include "waymark.secretName" .) (.Values.settings).WAYMARK_AUTH_OIDC_ISSUER)) }}
+{{- fail "console.signOn needs its clientId, a certificate for the nodes, and settings.WAYMARK_AUTH_OIDC_ISSUER" }}
 {{- end }}
 {{- /* A change of the addresses restarts every pod, so a cluster that can grow may name those of later nodes. */}}
 {{- $spare := sub (len ($external.addresses | default list)) .Values.nodes }}

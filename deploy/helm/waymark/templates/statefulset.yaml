@@ -214,6 +214,11 @@ spec:
               mountPath: /etc/waymark/racks
               readOnly: true
             {{- end }}
+            {{- if ((.Values.console).signOn).secretName }}
+            - name: console-sign-on
+              mountPath: /etc/waymark/sign-on
+              readOnly: true
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -244,8 +249,14 @@ spec:
           configMap:
             name: {{ .Release.Name }}-racks
       {{- end }}
+      {{- with ((.Values.console).signOn).secretName }}
+        - name: console-sign-on
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 0440
+      {{- end }}
       {{- range .Values.extraVolumes }}
-      {{- if has .name (list "data" "tls" "racks") }}
+      {{- if has .name (list "data" "tls" "racks" "console-sign-on") }}
       {{- fail (printf "extraVolumes has the name %q, which the chart uses itself: choose another" .name) }}
       {{- end }}
         - {{ toJson . }}

@@ -4,12 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use waymark_node_state::access::{ANONYMOUS, Mechanism};
+use waymark_node_state::access::{ANONYMOUS, Mechanism, Principals};
 use waymark_node_state::groups::Actor;
 use waymark_proto::transport::TlsPeer;
 
 /// The beginning of a user's principal.
-pub(super) const USER: &str = "User:";
+pub const USER: &str = "User:";
 /// The beginning of a node's principal, which no user can have.
 pub(super) const NODE: &str = "Node:";
 /// The longest name of a user, in bytes. A certificate's subject may be long.
@@ -37,11 +37,16 @@ pub(super) enum Validity {
     Until(i64),
 }
 
+/// The roles that a token gives, each as `Role:NAME`.
+pub type TokenRoles = Arc<[String]>;
+
 /// A principal that a caller has proved to be.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Login {
     pub(super) principal: Arc<str>,
     pub(super) validity: Validity,
+    /// They end with the login.
+    roles: TokenRoles,
 }
 
 impl Default for Login {
@@ -53,7 +58,7 @@ impl Default for Login {
 
 impl Login {
     pub(super) fn of_user(name: &str, validity: Validity) -> Self {
-        Self { principal: format!("{USER}{name}").into(), validity }
+        Self { principal: format!("{USER}{name}").into(), validity, roles: TokenRoles::default() }
     }
 
     /// Returns the login of a certificate's holder, or `None` if it names no user and no node.
@@ -69,13 +74,35 @@ impl Login {
     /// Returns the login of a caller whom another node has authenticated.
     #[must_use]
     pub fn vouched_for(principal: &str) -> Self {
-        Self { principal: principal.into(), validity: Validity::Lasting }
+        Self {
+            principal: principal.into(),
+            validity: Validity::Lasting,
+            roles: TokenRoles::default(),
+        }
     }
 
     /// Returns the principal, such as `User:billing`.
     #[must_use]
     pub fn principal(&self) -> &Arc<str> {
         &self.principal
+    }
+
+    /// Adds the roles of the caller's token.
+    #[must_use]
+    pub fn with_roles(self, roles: TokenRoles) -> Self {
+        Self { roles, ..self }
+    }
+
+    /// Returns the roles of the caller's token.
+    #[must_use]
+    pub fn roles(&self) -> &TokenRoles {
+        &self.roles
+    }
+
+    /// Returns what the ACLs are asked about.
+    #[must_use]
+    pub fn principals(&self) -> Principals<'_> {
+        Principals { own: &self.principal, token_roles: &self.roles }
     }
 
     /// Returns the principal without `User:`.
@@ -106,6 +133,8 @@ pub struct Caller {
     pub client_id: String,
     /// Its network address, if the transport has one.
     pub address: Option<SocketAddr>,
+    /// The address of the browser for which a console says that it calls. Nothing checks it.
+    pub browser: Option<IpAddr>,
 }
 
 impl Caller {
@@ -140,8 +169,7 @@ mod tests {
     fn an_actor_gives_its_principal_and_its_address_back() {
         let address = "[::1]:5000".parse().ok();
         for login in [Login::default(), Login::of_user("ann@example.com", Validity::Lasting)] {
-            let actor =
-                Caller { login: login.clone(), client_id: String::new(), address }.actor("");
+            let actor = Caller { login: login.clone(), address, ..Caller::default() }.actor("");
             assert_eq!(actor.principal(), &*login.principal);
             assert_eq!(actor.network_address(), "[::1]:5000");
         }

@@ -55,7 +55,11 @@ pub(super) fn cut_for_history(text: &str) -> String {
 fn steps(change: &AccessChange) -> Vec<String> {
     let all_mechanisms = Mechanism::VALUES.len();
     match change {
-        AccessChange::Acls { add, remove } => {
+        AccessChange::Role { role, add, remove } => {
+            let given = add.iter().map(|user| format!("give {role:?} to {user:?}"));
+            remove.iter().map(|user| format!("take {role:?} from {user:?}")).chain(given).collect()
+        }
+        AccessChange::Acls { add, remove } | AccessChange::OwnedAcls { add, remove, .. } => {
             let added = add.iter().map(|acl| format!("add ACL: {acl}"));
             remove.iter().map(|acl| format!("remove ACL: {acl}")).chain(added).collect()
         }
@@ -75,6 +79,9 @@ fn steps(change: &AccessChange) -> Vec<String> {
             let dropped = delete.iter().map(|mechanism| step("remove", mechanism));
             set.keys().map(|mechanism| step("set", mechanism)).chain(dropped).collect()
         }
+        AccessChange::Limit { prefix, limit } => super::tenant_limits::steps(prefix, *limit),
+        AccessChange::OldPassword(change) => vec![super::rotation_text::of_old_password(change)],
+        AccessChange::Certificate(change) => vec![super::rotation_text::of_certificate(change)],
         AccessChange::Quota { entity, rates } => {
             let each = rates.iter().map(|(rate, limit)| match limit {
                 0 => format!("remove {rate} of {entity}"),

@@ -1,6 +1,6 @@
 //! Words a denial. It suggests a command only if that allows the denied call and nothing wider.
 
-use waymark_node_state::access::{Acl, Operation, Resource, ResourceType};
+use waymark_node_state::access::{Acl, Operation, ROLE, Resource, ResourceType};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::names::check_topic_name;
 use waymark_proto::printable::{is_unprintable, printable};
@@ -60,10 +60,21 @@ pub(super) fn denial_of_hidden_topic(login: &Login, operation: Operation) -> Fai
     failure
 }
 
+/// Returns the denial of an owner's change of an ACL.
+pub(super) fn denial_of_acl(login: &Login, acl: &Acl, why: &str) -> Failure {
+    let acl: String = printable(acl).chars().take(LONGEST_QUOTE / 4).collect();
+    let principal = printable(&login.principal);
+    let message = format!("{principal} may not alter an ACL that {why}: {acl}");
+    let mut failure = Failure::new(FailureCode::PermissionDenied, message);
+    failure.subject = ResourceType::Cluster.to_string();
+    failure
+}
+
 /// Begins `waymark acl allow` or `waymark acl deny` for exactly this principal.
 pub(super) fn acl_command(words: &'static str, principal: &str) -> SuggestedCommand {
-    // The command takes one `User:` off a name.
-    let short = principal.strip_prefix(USER).filter(|user| !user.starts_with(USER));
+    // The command reads a `User:` or a `Role:` in front of a name as its type.
+    let has_type = |name: &str| name.starts_with(USER) || name.starts_with(ROLE);
+    let short = principal.strip_prefix(USER).filter(|user| !has_type(user));
     SuggestedCommand::new(words).operand(short.unwrap_or(principal))
 }
 
@@ -78,6 +89,7 @@ fn cure_of_missing_right(login: &Login, operation: Operation, resource: Resource
     }
     let command = acl_command("acl allow", &login.principal).operand(operation);
     let command = match kind {
+        _ if resource == Resource::OPERATIONS => command.flag("cluster-operations"),
         ResourceType::Cluster => command.flag("cluster"),
         _ => command.option(kind.word(), name),
     };
@@ -108,6 +120,7 @@ mod tests {
         for (principal, group, words) in [
             ("User:ann", "$(rm x); it's", r"ann read --group '$(rm x); it'$'\047''s'".to_owned()),
             ("User:User:admin", "g", "User:User:admin read --group g".to_owned()),
+            ("User:Role:admin", "g", "User:Role:admin read --group g".to_owned()),
             ("User:--help", "-g", "--group=-g -- --help read".to_owned()),
             ("User:ann", &long, format!("ann read --group {long}")),
         ] {

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use waymark_node_base::mutants;
 use waymark_node_config::AuthMode;
 use waymark_node_state::access::{AuditRecord, Operation, Resource};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicId;
 
-use super::audit::{AuditLog, ChangeInFlight};
+use super::audit::ChangeInFlight;
 use super::caller::Caller;
 use super::change_text::cut_for_history;
 use super::denial::{denial, denial_of_hidden_topic};
-use super::{AccessControl, AccessParts, acls_allow, is_super_user};
+use super::{AccessControl, AccessParts, is_super_user};
 use crate::admin::NamedTopic;
 
 /// The longest client id of a record, in characters.
@@ -76,13 +77,14 @@ impl Guard {
         self.conclude(self.acls_allow(operation, resource), operation, resource)
     }
 
-    /// Checks a right to the cluster, and returns a guard for the rest of that one call, which may
-    /// look at every topic.
+    /// Checks a right to the cluster's operations, or to its settings, and returns a guard for the
+    /// rest of that one call, which may look at every topic.
     ///
     /// # Errors
     /// As [`Self::check`].
     pub fn for_cluster(&self, operation: Operation) -> Result<Arc<Self>, Failure> {
-        self.check(operation, Resource::CLUSTER)?;
+        let is_operation = matches!(operation, Operation::Describe | Operation::Alter);
+        self.check(operation, if is_operation { Resource::OPERATIONS } else { Resource::CLUSTER })?;
         let (control, caller) = (Arc::clone(&self.control), self.caller.clone());
         Ok(Arc::new(Self { control, caller, is_exempt: true }))
     }
@@ -92,7 +94,9 @@ impl Guard {
         operation: Operation,
         on: Resource<'_>,
     ) -> Result<bool, Failure> {
-        self.control.read(|state| acls_allow(state, &self.caller.login.principal, operation, on))
+        let is_widened = on == Resource::CLUSTER && mutants::planted!("operator-grants");
+        let on = if is_widened { Resource::OPERATIONS } else { on };
+        self.control.read(|state| state.allows(self.caller.login.principals(), operation, on))
     }
 
     /// Turns what the ACLs say into the outcome of a check.
@@ -108,7 +112,7 @@ impl Guard {
             }
             let login = &self.caller.login;
             let denying = self.control.read(|state| {
-                let deciding = state.acls.deciding(&login.principal, operation, resource);
+                let deciding = state.deciding(login.principals(), operation, resource);
                 deciding.filter(|acl| acl.denies).cloned()
             })?;
             let denial = denial(login, operation, resource, denying.as_ref());
@@ -187,17 +191,22 @@ impl Guard {
             time_ms: self.parts().clock.now_ms(),
             principal: self.caller.login.principal.to_string(),
             client_id: self.caller.client_id.chars().take(LONGEST_CLIENT_ID).collect(),
-            address: self.caller.address_text(),
+            address: match self.caller.browser {
+                Some(browser) => format!("{} for {browser}", self.caller.address_text()),
+                None => self.caller.address_text(),
+            },
             change: cut_for_history(change),
+            whole_change: self.whole_change(&cut_for_history(change), &[change]),
         }
     }
 
-    /// Logs a change if it has succeeded.
+    /// Logs a change that the history lacks, if it has succeeded. The audit topic gets it too.
     pub(super) fn logged<T>(&self, change: &str, done: Result<T, Failure>) -> Result<T, Failure> {
-        done.inspect(|_| AuditLog::changed(&self.caller, change))
+        done.inspect(|_| self.control.audit.changed_outside_history(&self.caller, change))
     }
 
-    /// Makes a change, and logs it unless it has certainly failed.
+    /// Makes a change of the catalog, and logs it unless it has certainly failed. The audit topic
+    /// gets it from the history: any other change needs [`Self::auditing`].
     pub(super) async fn logging<T>(
         &self,
         change: &str,

@@ -155,12 +155,15 @@ impl OffsetAdmin for Guard {
         deadline: Instant,
     ) -> Result<i64, Failure> {
         self.check_id(Delete, at.topic).await?;
+        if self.is_audit_topic(at.topic) {
+            return Box::pin(self.delete_audit_records(at, before, deadline)).await;
+        }
         let end = before.map_or_else(|| "its end".to_owned(), |offset| offset.to_string());
         let (topic, partition) = (self.name_of(at.topic), at.partition.0);
         let words = |end: &str| format!("delete the records of {topic}/{partition} below {end}");
         let request = words(&end);
         let lines = [request.as_str()];
-        let in_flight = ChangeInFlight::new(&self.caller, &lines);
+        let in_flight = ChangeInFlight::outside_history(&self.control.audit, &self.caller, &lines);
         let deleted = self.parts().admin.delete_records(at, before, deadline).await;
         in_flight.end_if_failed(&deleted);
         deleted.and_then(|start| self.logged(&words(&start.to_string()), Ok(start)))
@@ -235,7 +238,7 @@ impl OffsetAdmin for Guard {
             self.check_id(Read, at.topic).await?;
         }
         let what = format!("delete offsets of group {group:?}");
-        self.logging(&what, self.parts().admin.delete_offsets(group, at, actor, deadline)).await
+        self.auditing(&what, self.parts().admin.delete_offsets(group, at, actor, deadline)).await
     }
 }
 
@@ -250,7 +253,7 @@ impl ErasureAdmin for Guard {
         self.check_id(Delete, at.topic).await?;
         let what = format!("erase a key in {}/{}", self.name_of(at.topic), at.partition.0);
         let lines = [what.as_str()];
-        let in_flight = ChangeInFlight::new(&self.caller, &lines);
+        let in_flight = ChangeInFlight::outside_history(&self.control.audit, &self.caller, &lines);
         let progress = self.parts().admin.erase_key(erasure.clone(), deadline).await;
         in_flight.end_if_failed(&progress);
         if progress.as_ref().is_ok_and(|progress| progress.pending.is_some()) {
@@ -327,7 +330,7 @@ impl ClusterAdmin for Guard {
     }
 
     async fn disk_space(&self) -> Option<Space> {
-        self.check(Describe, Resource::CLUSTER).ok()?;
+        self.check(Describe, Resource::OPERATIONS).ok()?;
         self.parts().admin.disk_space().await
     }
 
@@ -337,12 +340,12 @@ impl ClusterAdmin for Guard {
     }
 
     async fn problems(&self) -> Result<Vec<Problem>, Failure> {
-        self.check(Describe, Resource::CLUSTER)?;
+        self.check(Describe, Resource::OPERATIONS)?;
         self.parts().admin.problems().await
     }
 
     async fn notes(&self) -> Vec<Problem> {
-        match self.check(Describe, Resource::CLUSTER) {
+        match self.check(Describe, Resource::OPERATIONS) {
             Ok(()) => self.parts().admin.notes().await,
             Err(_) => Vec::new(),
         }
@@ -353,8 +356,8 @@ impl ClusterAdmin for Guard {
     }
 
     async fn finish_upgrade(&self, deadline: Instant) -> Result<Features, Failure> {
-        self.check(Alter, Resource::CLUSTER)?;
-        self.logging("finish the upgrade", self.parts().admin.finish_upgrade(deadline)).await
+        self.check(Alter, Resource::OPERATIONS)?;
+        self.auditing("finish the upgrade", self.parts().admin.finish_upgrade(deadline)).await
     }
 
     async fn verify(
@@ -362,12 +365,12 @@ impl ClusterAdmin for Guard {
         topic: &Topic,
         deadline: Instant,
     ) -> Result<Vec<ReplicaComparison>, Failure> {
-        self.check(Alter, Resource::CLUSTER)?;
+        self.check(Alter, Resource::OPERATIONS)?;
         self.parts().admin.verify(topic, deadline).await
     }
 
     async fn verify_state(&self, deadline: Instant) -> Result<Vec<StateComparison>, Failure> {
-        self.check(Alter, Resource::CLUSTER)?;
+        self.check(Alter, Resource::OPERATIONS)?;
         self.parts().admin.verify_state(deadline).await
     }
 
@@ -377,8 +380,8 @@ impl ClusterAdmin for Guard {
         to: Option<NodeId>,
         deadline: Instant,
     ) -> Result<(), Failure> {
-        self.check(Alter, Resource::CLUSTER)?;
+        self.check(Alter, Resource::OPERATIONS)?;
         let what = format!("move the leader of {}/{}", self.name_of(at.topic), at.partition.0);
-        self.logging(&what, self.parts().admin.transfer_leader(at, to, deadline)).await
+        self.auditing(&what, self.parts().admin.transfer_leader(at, to, deadline)).await
     }
 }

@@ -1,5 +1,5 @@
-//! The right that the calls about the bucket need: `alter` on the cluster. Even a check makes every
-//! node write to the bucket.
+//! The rights that the calls about the bucket need. Even a check needs `alter`, because it makes
+//! every node write to the bucket.
 
 use async_trait::async_trait;
 use tokio::time::Instant;
@@ -11,7 +11,7 @@ use crate::admin::{BucketAdmin, BucketCheck};
 #[async_trait]
 impl BucketAdmin for Guard {
     async fn check_bucket(&self, deadline: Instant) -> Result<BucketCheck, Failure> {
-        self.check(Operation::Alter, Resource::CLUSTER)?;
+        self.check(Operation::Alter, Resource::OPERATIONS)?;
         self.parts().admin.check_bucket(deadline).await
     }
 

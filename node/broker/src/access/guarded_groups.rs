@@ -100,6 +100,7 @@ impl GroupCoordinator for Guard {
     ) -> Result<MemberAssignment, Failure> {
         self.check(Read, Resource::group(&update.group))?;
         self.check_subscription(&update)?;
+        update.token_roles = self.caller.login.roles().clone();
         let denials = self.remove_unreadable(&mut update.final_offsets).await?;
         let mut assignment = self.parts().groups.update(update, deadline).await?;
         denials.restore(&mut assignment.final_offsets);
@@ -173,7 +174,7 @@ impl GroupCoordinator for Guard {
     async fn delete(&self, group: &str, actor: Actor, deadline: Instant) -> Result<(), Failure> {
         self.check(Delete, Resource::group(group))?;
         let deleted = self.parts().groups.delete(group, actor, deadline);
-        self.logging(&format!("delete group {group:?}"), deleted).await
+        self.auditing(&format!("delete group {group:?}"), deleted).await
     }
 
     async fn remove(
@@ -186,7 +187,7 @@ impl GroupCoordinator for Guard {
     ) -> Result<(), Failure> {
         self.check(Read, Resource::group(group))?;
         let removed = self.parts().groups.remove(group, members, actor, note, deadline);
-        self.logging(&format!("remove members of group {group:?}"), removed).await
+        self.auditing(&format!("remove members of group {group:?}"), removed).await
     }
 
     async fn reset(
@@ -201,7 +202,7 @@ impl GroupCoordinator for Guard {
             self.check_id(Read, reset.at.topic).await?;
         }
         let moved = self.parts().groups.reset(group, moves, order, deadline);
-        self.logging(&format!("move offsets of group {group:?}"), moved).await
+        self.auditing(&format!("move offsets of group {group:?}"), moved).await
     }
 
     async fn past(

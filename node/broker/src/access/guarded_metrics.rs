@@ -12,7 +12,7 @@ impl MetricAdmin for Guard {
     fn metric_history(&self, query: &MetricQuery) -> Result<NodeHistory, Failure> {
         for subject in &query.subjects {
             let resource = match subject {
-                MetricSubject::Totals => Resource::CLUSTER,
+                MetricSubject::Totals => Resource::OPERATIONS,
                 MetricSubject::Topic(name) => Resource::topic(name),
                 MetricSubject::Group(name) => Resource::group(name),
             };

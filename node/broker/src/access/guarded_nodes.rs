@@ -11,12 +11,12 @@ use crate::admin::{CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation,
 #[async_trait]
 impl NodeAdmin for Guard {
     async fn layout(&self, deadline: Instant) -> Result<ClusterLayout, Failure> {
-        self.check(Operation::Describe, Resource::CLUSTER)?;
+        self.check(Operation::Describe, Resource::OPERATIONS)?;
         self.parts().admin.layout(deadline).await
     }
 
     async fn catalog_quorum(&self, deadline: Instant) -> Result<CatalogQuorum, Failure> {
-        self.check(Operation::Describe, Resource::CLUSTER)?;
+        self.check(Operation::Describe, Resource::OPERATIONS)?;
         self.parts().admin.catalog_quorum(deadline).await
     }
 
@@ -25,7 +25,7 @@ impl NodeAdmin for Guard {
         change: ClusterChange,
         operation: ConfigOperation,
     ) -> Result<ClusterLayout, Failure> {
-        self.check(Operation::Alter, Resource::CLUSTER)?;
+        self.check(Operation::Alter, Resource::OPERATIONS)?;
         let what = in_words(&change);
         let admin = self.recording(&what);
         self.logging_unless_dry(&what, operation, admin.change_cluster(change, operation)).await

@@ -218,7 +218,9 @@ impl Guard {
         }
         self.check(Write, topic_of(&request.subject))?;
         self.check_references(&request.schema, deadline).await?;
-        self.registry(None)?.register(request, self.caller.login.principal(), deadline).await
+        let (principal, began_ms) = (self.caller.login.principal(), self.parts().clock.now_ms());
+        let registered = self.registry(None)?.register(request, principal, deadline).await;
+        registered.inspect(|version| self.note_registration(version, began_ms))
     }
 
     /// Deletes versions, or removes deleted ones. Passes over those that are so already.

@@ -5,21 +5,29 @@
 //! | file | owns |
 //! |---|---|
 //! | `caller` | principals, and how a caller has proved to be one |
-//! | `passwords`, `scram`, `tokens`, `token_keys` | authentication |
+//! | `passwords`, `scram`, `tokens`, `token_keys`, `token_roles` | authentication |
 //! | `imported_keys` | which keys a new password for one mechanism drops |
+//! | `old_passwords`, `valid_keys`, `old_logins` | keeping a replaced password; its end; its users |
+//! | `revoked_certificates`, `rotation_text` | revoking a certificate; the words for both changes |
 //! | `guard`, `denial` | decisions; the words of a denial |
 //! | `guarded_logs`, `guarded_admin` and the other `guarded_` files | the right that each call needs |
 //! | `management`, `warnings` | listing and changing users, ACLs and quotas; doubts about a change |
+//! | `acl_rules`, `owners` | which ACLs are valid; which of them an owner sees and changes |
+//! | `tenant_limits` | who sees the limits of tenants, and the rules for their values |
 //! | `quotas` | rates, and each principal's share of memory |
 //! | `audit`, `recent_refusals`, `change_text` | the log target `audit`, its limits, and its words |
+//! | `audit_topic` | what the audit topic gets, and how it is written |
 //! | `store` | the catalog, as all of these see it |
 
+mod acl_rules;
 mod audit;
+mod audit_topic;
 mod caller;
 mod change_text;
 mod denial;
 mod guard;
 mod guarded_admin;
+mod guarded_audit;
 mod guarded_backup;
 mod guarded_bucket;
 mod guarded_groups;
@@ -32,13 +40,21 @@ mod guarded_shares;
 mod guarded_transactions;
 mod imported_keys;
 mod management;
+mod old_logins;
+mod old_passwords;
+mod owners;
 mod passwords;
 mod quotas;
 mod recent_refusals;
+mod revoked_certificates;
+mod rotation_text;
 mod scram;
 mod store;
+mod tenant_limits;
 mod token_keys;
+mod token_roles;
 mod tokens;
+mod valid_keys;
 mod warnings;
 
 use std::sync::Arc;
@@ -49,21 +65,27 @@ use tokio::time::{Instant, sleep};
 use waymark_node_base::compute::Compute;
 use waymark_node_base::mutants;
 use waymark_node_config::{AuthMode, AuthSection};
+pub use waymark_node_state::access::TenantLimit;
 pub use waymark_node_state::access::{
     ANONYMOUS, AccessChange, AccessState, Acl, AuditRecord, CLUSTER_NAME, Credentials, Mechanism,
     Operation, QuotaEntity, Rate, Rates, Resource, ResourceType,
 };
+pub use waymark_node_state::access::{AUDIT_TOPIC, is_audit_topic_id};
+pub use waymark_node_state::access::{OPERATIONS_NAME, OWNED, Principals, ROLE};
 use waymark_proto::environment::Clock;
 use waymark_proto::failure::Failure;
 
-pub use self::audit::AccessStats;
 use self::audit::AuditLog;
-pub use self::caller::{Caller, Login};
+pub use self::audit::{AccessStats, for_browser};
+pub use self::audit_topic::{AuditStats, AuditStatus, AuditWriter};
+pub use self::caller::{Caller, Login, TokenRoles, USER};
 pub use self::denial::denied_type;
 pub use self::guard::Guard;
 pub use self::management::{AccessOutcome, AclVerdict, check_quota};
+pub use self::owners::AclScope;
 use self::passwords::Passwords;
 use self::quotas::QuotaUsage;
+pub use self::revoked_certificates::RevocationRequest;
 pub use self::scram::{ITERATIONS, ScramExchange, credential_from_salted};
 pub use self::store::AccessStore;
 pub use self::token_keys::KeySource;
@@ -179,24 +201,15 @@ fn is_super_user(settings: &AuthSection, principal: &str) -> bool {
     principal.starts_with(caller::NODE) || settings.super_users.iter().any(|it| it == principal)
 }
 
-fn acls_allow(
-    state: &AccessState,
-    principal: &str,
-    operation: Operation,
-    on: Resource<'_>,
-) -> bool {
-    state.acls.deciding(principal, operation, on).is_some_and(|acl| !acl.denies)
-}
-
 /// Returns whether a group may give a topic's partitions to a member of this principal.
 pub(crate) fn may_be_assigned(
     settings: &AuthSection,
     state: &AccessState,
-    principal: &str,
+    member: Principals<'_>,
     topic: &str,
 ) -> bool {
     settings.mode != AuthMode::Enforce
-        || is_super_user(settings, principal)
-        || acls_allow(state, principal, Operation::Read, Resource::topic(topic))
+        || is_super_user(settings, member.own)
+        || state.allows(member, Operation::Read, Resource::topic(topic))
         || mutants::planted!("assigned-but-unreadable")
 }

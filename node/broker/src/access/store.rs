@@ -10,7 +10,9 @@ use waymark_node_state::CatalogCommand;
 use waymark_node_state::access::{AccessChange, AccessState, AuditRecord};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::NodeId;
+use waymark_proto::tls::CertificateId;
 
+use super::AuditWriter;
 use crate::Broker;
 use crate::admin::Admin;
 use crate::schemas::Schemas;
@@ -42,8 +44,28 @@ pub trait AccessStore: Debug + Send + Sync + 'static {
     /// Returns how many more bytes of batches may wait for the disks.
     fn free_bytes(&self) -> usize;
 
+    /// Returns the limits of tenants in the local state, with their use.
+    async fn tenant_uses(&self) -> Result<Vec<crate::TenantUse>, Failure> {
+        Ok(Vec::new())
+    }
+
+    /// Returns how far the majority's clock is ahead of this node's, ms; 0 if no majority agrees.
+    fn majority_clock_ahead_ms(&self) -> i64 {
+        0
+    }
+
+    /// Returns the running nodes that use a certificate.
+    async fn nodes_presenting(&self, _id: CertificateId) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     /// Returns the schema registry. A deletion or a setting leaves the record in the history.
     fn schemas(&self, _record: Option<AuditRecord>) -> Option<Schemas> {
+        None
+    }
+
+    /// Returns the writer of the audit topic.
+    fn audit_writer(&self) -> Option<AuditWriter> {
         None
     }
 
@@ -82,8 +104,24 @@ impl AccessStore for Broker {
         self.core.free_bytes()
     }
 
+    async fn tenant_uses(&self) -> Result<Vec<crate::TenantUse>, Failure> {
+        self.core.measured_tenant_uses().await
+    }
+
+    fn majority_clock_ahead_ms(&self) -> i64 {
+        self.core.majority_clock_ahead_ms()
+    }
+
+    async fn nodes_presenting(&self, id: CertificateId) -> Vec<NodeId> {
+        self.core.nodes_presenting(id).await
+    }
+
     fn schemas(&self, record: Option<AuditRecord>) -> Option<Schemas> {
         Some(Schemas(Self { core: Arc::clone(&self.core), audit: record.map(Arc::new) }))
+    }
+
+    fn audit_writer(&self) -> Option<AuditWriter> {
+        Some(AuditWriter(Arc::clone(&self.core)))
     }
 
     fn shares(&self, record: Option<AuditRecord>) -> Option<ShareGroups> {

@@ -15,6 +15,7 @@ use waymark_proto::secret::Secret;
 
 use super::AccessControl;
 use super::caller::{Login, Validity, is_user_name};
+use super::token_roles::token_roles;
 use crate::refusal::no_leader;
 
 /// The pause that a client is advised while the node waits for the issuer's keys, ms.
@@ -110,7 +111,10 @@ impl<'a> Jwt<'a> {
             (_, None) => {
                 Err(format!("its claim {claim} names no user: see auth.oidc_principal_claim"))
             }
-            (Some(until), Some(user)) => Ok(Login::of_user(user, Validity::Until(until))),
+            (Some(until), Some(user)) => {
+                let roles = token_roles(claims, &settings.oidc_roles_claim)?;
+                Ok(Login::of_user(user, Validity::Until(until)).with_roles(roles))
+            }
         }
     }
 }

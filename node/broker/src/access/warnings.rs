@@ -8,7 +8,8 @@ use waymark_node_state::access::Operation::{
     Write,
 };
 use waymark_node_state::access::{
-    Acl, Acls, CLUSTER_NAME, EVERY_NAME, EVERY_USER, Operation, QuotaEntity, Resource, ResourceType,
+    AccessState, Acl, CLUSTER_NAME, EVERY_NAME, EVERY_USER, Operation, Principals, QuotaEntity,
+    Resource, ResourceType,
 };
 use waymark_proto::printable::printable;
 
@@ -18,7 +19,7 @@ use super::denial::acl_command;
 const MOST_WARNINGS: usize = 10;
 
 /// Returns the warnings about new ACLs, which `stored` has already.
-pub(super) fn of_acls(added: &[Acl], stored: &Acls, mode: AuthMode) -> Vec<String> {
+pub(super) fn of_acls(added: &[Acl], stored: &AccessState, mode: AuthMode) -> Vec<String> {
     let is_idle = mode != AuthMode::Enforce && added.iter().any(|acl| acl.denies);
     let idle = is_idle.then(|| {
         format!("auth.mode is {mode} on the node that answered, so it denies nothing until enforce")
@@ -42,6 +43,13 @@ pub(super) fn of_acls(added: &[Acl], stored: &Acls, mode: AuthMode) -> Vec<Strin
 pub(super) fn of_quota(entity: &QuotaEntity) -> Vec<String> {
     let names = [("user", &entity.user), ("client id", &entity.client_id)];
     names.into_iter().filter_map(|(what, name)| literal_star(what, name.as_ref())).collect()
+}
+
+/// Notices a role that no ACL names, which is often a slip in its name.
+pub(super) fn of_role(role: &str, stored: &AccessState) -> Vec<String> {
+    let is_unused = !stored.acls.iter().any(|acl| acl.principal == role);
+    let warning = format!("no ACL names {role:?} yet, so it gives no right");
+    is_unused.then_some(warning).into_iter().collect()
 }
 
 fn literal_star(what: &str, name: Option<&String>) -> Option<String> {
@@ -78,20 +86,21 @@ fn foreign_operation(acl: &Acl) -> Option<String> {
         .then(|| format!("no call needs {operation} on a {kind}, so its denial stops nothing"))
 }
 
-fn overruled(acl: &Acl, stored: &Acls) -> Option<String> {
+fn overruled(acl: &Acl, stored: &AccessState) -> Option<String> {
     // No literal ACL has this name, so only one for the whole prefix can deny it.
     let name = if acl.is_prefixed { format!("{}\0", acl.name) } else { acl.name.clone() };
     let resource = Resource { kind: acl.kind, name: &name };
-    let deciding = stored.deciding(&acl.principal, acl.operation, resource)?;
+    let deciding = stored.deciding(Principals::of(&acl.principal), acl.operation, resource)?;
     (!acl.denies && deciding.denies)
         .then(|| format!("a new ACL does not give its right, because this one wins: {deciding}"))
 }
 
 /// Notices the denial of everything on the cluster and on all topics, which forgets another type.
-fn partial_shutout(acl: &Acl, stored: &Acls) -> Option<String> {
+fn partial_shutout(acl: &Acl, stored: &AccessState) -> Option<String> {
     let is_closed = |kind: ResourceType| {
         let name = if kind == ResourceType::Cluster { CLUSTER_NAME } else { EVERY_NAME };
-        let deciding = stored.deciding(&acl.principal, All, Resource { kind, name });
+        let deciding =
+            stored.deciding(Principals::of(&acl.principal), All, Resource { kind, name });
         deciding.is_some_and(|deciding| deciding.denies)
     };
     let is_meant = acl.denies && acl.operation == All && acl.kind == ResourceType::Cluster;
@@ -109,7 +118,7 @@ fn partial_shutout(acl: &Acl, stored: &Acls) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use waymark_node_state::access::{AccessChange, AccessState};
+    use waymark_node_state::access::AccessChange;
 
     use super::*;
 
@@ -128,7 +137,7 @@ mod tests {
     fn warnings(added: &[Acl], mode: AuthMode) -> String {
         let mut state = AccessState::default();
         state.apply(AccessChange::Acls { add: added.to_vec(), remove: Vec::new() }).unwrap();
-        of_acls(added, &state.acls, mode).join("\n")
+        of_acls(added, &state, mode).join("\n")
     }
 
     #[test]

@@ -139,6 +139,11 @@ impl BrokerCore {
         NodeClocks::new(self.node, others, self.consensus.members().count())
     }
 
+    /// Returns how far the majority's clock is ahead of this node's, ms; 0 if no majority agrees.
+    pub(crate) fn majority_clock_ahead_ms(&self) -> i64 {
+        self.clocks().of_majority().unwrap_or(0)
+    }
+
     /// Logs a lasting skew of this node's clock, and its end.
     pub(super) fn log_clock_skew(&self) {
         let skew_ms = self.clocks().own_skew_ms();

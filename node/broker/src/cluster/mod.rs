@@ -17,6 +17,7 @@
 //! | `shared_addresses` | addresses that several nodes give to clients |
 //! | `lost_majority` | shards that take no writes, and what brings them back |
 //! | `clocks` | which clocks differ from the majority's |
+//! | `certificates` | which nodes use a certificate |
 //! | `notes` | notes for operators |
 //! | `upgrade` | features that wait for the end of an upgrade |
 //! | `verify` | comparing the records of replicas (S21) |
@@ -24,6 +25,7 @@
 //! | `bucket_check` | trying the bucket from every node |
 
 mod bucket_check;
+mod certificates;
 mod clocks;
 mod health;
 mod leaders;

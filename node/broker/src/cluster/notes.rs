@@ -25,7 +25,13 @@ impl BrokerCore {
         let about = about.into_iter().map(|(subject, message)| Problem { subject, message });
         let of_cluster =
             [self.unfinished_upgrade(), of_listeners(&listens), of_auth, self.message_limit_note()];
-        of_cluster.into_iter().flatten().chain(self.balance_notes()).chain(about).collect()
+        of_cluster
+            .into_iter()
+            .flatten()
+            .chain(self.full_tenants_note())
+            .chain(self.balance_notes())
+            .chain(about)
+            .collect()
     }
 }
 

@@ -21,9 +21,10 @@ use super::pass::{DatedBatch, Pass, PassError};
 use super::plan::{CompactedLog, Limit};
 use crate::Broker;
 use crate::admin::{ErasureProgress, KeyErasure};
-use crate::logs::{Append, RecordLogs};
+use crate::logs::Append;
 use crate::refusal::failure;
 use crate::retention::PROPOSAL_TIME;
+use crate::tenants::Writer;
 use crate::tiering::sweep_after_erasure;
 
 /// The most erasures that a node remembers, finished or not.
@@ -233,5 +234,5 @@ async fn write_tombstone(broker: &Broker, at: TopicPartition, key: &Bytes) -> Re
         sequence_rule: SequenceRule::Strict,
         transaction: None,
     };
-    Ok(broker.append(append)?.await?.receipt.base_offset)
+    Ok(broker.append_as(append, Writer::Erasure)?.await?.receipt.base_offset)
 }

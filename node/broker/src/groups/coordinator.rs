@@ -80,6 +80,8 @@ pub struct MemberUpdate {
     pub working_on: Option<i64>,
     /// The caller.
     pub actor: Actor,
+    /// The roles of the caller's token. Its guard sets them.
+    pub token_roles: crate::access::TokenRoles,
 }
 
 /// A partition assigned to a member.

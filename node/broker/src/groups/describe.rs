@@ -248,8 +248,8 @@ impl BrokerCore {
     ) {
         let mut present = self.coordination.present.lock();
         let group = present.get_mut(&shard.id()).and_then(|groups| groups.get_mut(group));
-        if let Some((group, speaks)) = group.zip(speaks) {
-            group.note_protocol(member, speaks);
+        if let Some(known) = group.and_then(|group| group.get_mut(member)) {
+            known.speaks = speaks.or(known.speaks);
         }
     }
 

@@ -31,7 +31,9 @@ impl JoinSignal {
             let mut present = core.coordination.present.lock();
             let heard = present.get_mut(&shard.id()).and_then(|groups| groups.get_mut(name));
             let Some((group, heard)) = state.group(name).zip(heard) else { return false };
-            let Some(joins) = heard.joins_mut(member) else { return false };
+            let Some(joins) = heard.get_mut(member).map(|known| &mut known.joins) else {
+                return false;
+            };
             let epoch = self.epoch.unwrap_or(group.generation).min(group.generation);
             let has_advanced = joins.adopted < Some(epoch);
             joins.adopted = joins.adopted.max(Some(epoch));
@@ -50,7 +52,11 @@ impl JoinSignal {
                 core.notifier.wake_group(name);
             }
             let is_current = epoch == group.generation;
-            if let Some(joins) = heard.joins_mut(member).filter(|_| confirms && is_current) {
+            if let Some(joins) = heard
+                .get_mut(member)
+                .map(|known| &mut known.joins)
+                .filter(|_| confirms && is_current)
+            {
                 joins.is_unconfirmed = false;
             }
             confirms && !is_current

@@ -22,6 +22,7 @@ use waymark_proto::ids::TopicPartition;
 use super::coordinator::ClientProtocol;
 use super::joins::Joins;
 use super::refused_commits::RefusedCommits;
+use crate::access::TokenRoles;
 
 /// How long the liveness state of an empty group is kept, since a member may be about to join.
 const STALE: Duration = Duration::from_secs(10);
@@ -85,6 +86,8 @@ pub(super) struct MemberLiveness {
     assignor: Option<Assignor>,
     /// The protocol of its last request.
     pub(super) speaks: Option<ClientProtocol>,
+    /// The roles of the token in its last request.
+    pub(super) token_roles: Option<TokenRoles>,
     pub(super) joins: Joins,
 }
 
@@ -108,6 +111,7 @@ impl MemberLiveness {
             away: None,
             assignor: None,
             speaks: None,
+            token_roles: None,
             joins: Joins::default(),
         }
     }
@@ -194,12 +198,6 @@ impl GroupLiveness {
         }
     }
 
-    pub(super) fn note_protocol(&mut self, member: &str, speaks: ClientProtocol) {
-        if let Some(presence) = self.members.get_mut(member) {
-            presence.speaks = Some(speaks);
-        }
-    }
-
     /// Records an opened or closed session. Closing a session does not leave the group.
     pub(super) fn connected(&mut self, member: &str, begins: bool, now: Instant) {
         if self.update_member(member, now, |presence| presence.connected(begins)) {
@@ -227,8 +225,8 @@ impl GroupLiveness {
         self.members.get(member)
     }
 
-    pub(super) fn joins_mut(&mut self, member: &str) -> Option<&mut Joins> {
-        self.members.get_mut(member).map(|presence| &mut presence.joins)
+    pub(super) fn get_mut(&mut self, member: &str) -> Option<&mut MemberLiveness> {
+        self.members.get_mut(member)
     }
 
     /// Restarts all timers after a process pause, during which no heartbeat could be received.

@@ -14,6 +14,7 @@
 //! | `liveness` | heartbeats, progress and their timeouts |
 //! | `expulsion` | silent members, late hand-offs and late rebalances |
 //! | `topic_changes` | created, deleted and grown topics |
+//! | `token_roles` | the roles of the members' tokens |
 //! | `offset_expiration` | offsets of groups without members |
 //! | `lag`, `progress` | how far groups are behind |
 //! | `topics` | resolving names and patterns |
@@ -36,6 +37,7 @@ mod refusals;
 mod refused_commits;
 mod repeated_calls;
 mod session;
+mod token_roles;
 mod topic_changes;
 mod topics;
 
@@ -95,6 +97,12 @@ impl Coordination {
     fn beat(&self, now: Instant) -> Duration {
         let before = std::mem::replace(&mut *self.beat.lock(), now);
         now.saturating_duration_since(before)
+    }
+
+    /// Knows as little as a new coordinator.
+    #[cfg(test)]
+    pub(crate) fn forget_members(&self) {
+        self.present.lock().clear();
     }
 
     fn since_beat(&self, now: Instant) -> Duration {

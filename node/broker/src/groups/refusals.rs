@@ -17,7 +17,7 @@ use super::coordinator::GroupDescription;
 use super::liveness::GroupLiveness;
 use super::refused_commits::{GroupRefusal, GroupRefusalKind, MOST_REFUSALS};
 use crate::BrokerCore;
-use crate::access::may_be_assigned;
+use crate::access::{Principals, may_be_assigned};
 
 /// The most partitions that one refusal names.
 const MOST_PARTITIONS: usize = 8;
@@ -125,13 +125,18 @@ pub(super) fn unreadable_topics(core: &BrokerCore, group: &GroupDescription) -> 
     if group.summary.rebalance.is_some() {
         return Vec::new();
     }
+    let ids: Vec<_> = group.members.iter().map(|member| member.member.as_str().into()).collect();
+    let roles = core.token_roles(&group.summary.group, ids.iter());
     let found = core.catalog(|catalog| {
         let named = group
             .members
             .iter()
             .flat_map(|member| member.subscription.names.iter().map(move |topic| (member, topic)));
         let denied = named.filter(|(member, topic)| {
-            !may_be_assigned(&core.options.auth, catalog.access(), member.actor.principal(), topic)
+            roles.get(member.member.as_str()).is_some_and(|token_roles| {
+                let reader = Principals { own: member.actor.principal(), token_roles };
+                !may_be_assigned(&core.options.auth, catalog.access(), reader, topic)
+            })
         });
         let refusals = denied.take(MOST_REFUSALS).map(|(member, topic)| GroupRefusal {
             kind: GroupRefusalKind::Unreadable,

@@ -22,6 +22,7 @@ use super::refusals::name_the_other;
 use super::repeated_calls::{left_before, verdicts};
 use super::topics::{check_pattern, inherited_topics};
 use crate::BrokerCore;
+use crate::access::Principals;
 use crate::refusal::{failure, refused};
 
 /// Heartbeats confirm the leadership with a quorum at least this often, so that a deposed
@@ -46,7 +47,7 @@ impl BrokerCore {
         let shard = self.coordinating(&update.group)?;
         let (group, member) = (update.group.clone(), update.member.clone());
         let (leaves, speaks) = (update.leave.is_some(), update.speaks);
-        let signal = JoinSignal::of(&update);
+        let (signal, token_roles) = (JoinSignal::of(&update), update.token_roles.clone());
         let final_offsets = if update.member_epoch.is_none() && !leaves {
             self.join(&shard, update, deadline).await?;
             Vec::new()
@@ -57,6 +58,7 @@ impl BrokerCore {
             return Ok(MemberAssignment { final_offsets, ..gone() });
         }
         self.note_protocol(&shard, &group, &member, speaks);
+        self.note_token_roles(&shard, &group, &member, token_roles);
         let must_rejoin = signal.note(self, &shard, &group, &member);
         let assignment = self.assignment(&shard, &group, &member)?;
         Ok(MemberAssignment { final_offsets, must_rejoin, ..assignment })
@@ -75,7 +77,8 @@ impl BrokerCore {
         // A lagging local catalog would take topics away from a rejoining member.
         self.catalog_barrier(deadline).await?;
         check_pattern(&subscription.pattern)?;
-        let topics = self.topics_of(&subscription, Some(update.actor.principal()))?;
+        let reader = Principals { own: update.actor.principal(), token_roles: &update.token_roles };
+        let topics = self.topics_of(&subscription, Some(reader))?;
         let member: MemberId = update.member.as_str().into();
         let keeps_assignor = shard.read(|state| {
             let Some(group) = state.group(&update.group) else { return false };
@@ -246,12 +249,13 @@ impl BrokerCore {
             check_pattern(&wanted.pattern)?;
         }
         let subscription = update.subscription.clone().unwrap_or(member.subscription);
+        let reader = Principals { own: member.actor.principal(), token_roles: &update.token_roles };
         Ok(Join {
             member: Arc::clone(id),
             instance: member.instance,
             takes_over: false,
             rack: member.rack,
-            topics: self.topics_of(&subscription, Some(member.actor.principal()))?,
+            topics: self.topics_of(&subscription, Some(reader))?,
             subscription,
             assignor: None,
             limits: update.limits.unwrap_or(member.limits),

@@ -7,23 +7,28 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use waymark_node_consensus::Shard;
 use waymark_node_state::ShardState;
-use waymark_node_state::groups::{Group, GroupChange, Holding, Member, Subscription, TopicFacts};
+use waymark_node_state::groups::{
+    Group, GroupChange, Holding, Member, MemberId, Subscription, TopicFacts,
+};
 use waymark_proto::ids::TopicId;
 
 use super::{PROPOSAL_TIME, racks};
 use crate::BrokerCore;
+use crate::access::{Principals, TokenRoles};
 
-/// A subscription, and the principal whose rights limit it.
-type Interest = (Subscription, String);
-/// The topics of each distinct interest, resolved once per pass because most members share one.
-type Meanings = BTreeMap<Subscription, BTreeMap<String, BTreeMap<TopicId, TopicFacts>>>;
+/// The principal and the token's roles that limit a member's topics; `None` while they are unknown.
+type Reader = Option<(String, TokenRoles)>;
+type Topics = BTreeMap<TopicId, TopicFacts>;
+/// The topics of each subscription and reader, resolved once per pass because most members share
+/// them.
+type Meanings = BTreeMap<Subscription, BTreeMap<Reader, Topics>>;
 
-/// The subscriptions in a shard, and each group's incarnation and generation when they were read.
-struct Subscriptions {
-    subscriptions: BTreeSet<Interest>,
-    /// Topics that no member subscribes to any more, but that some member has not released yet.
-    unwanted: BTreeSet<TopicId>,
-    seen: BTreeMap<String, (i64, i32)>,
+/// A group as it was before the catalog was read.
+struct SeenGroup {
+    incarnation: i64,
+    generation: i32,
+    members: Vec<MemberId>,
+    token_roles: BTreeMap<MemberId, TokenRoles>,
 }
 
 /// A topic update for a group. `loses` is set if a member would lose a topic that it is reading or
@@ -57,24 +62,32 @@ impl BrokerCore {
 
     /// Returns updates for the groups whose recorded topics no longer match the catalog.
     fn topics_now(&self, shard: &Shard) -> Vec<TopicChange> {
-        let wants = shard.read(wants);
-        let mut meanings = Meanings::new();
-        for (wanted, principal) in &wants.subscriptions {
-            let Ok(topics) = self.topics_of(wanted, Some(principal)) else { continue };
-            meanings.entry(wanted.clone()).or_default().insert(principal.clone(), topics);
+        let mut seen = shard.read(seen_groups);
+        for (name, group) in &mut seen {
+            group.token_roles = self.token_roles(name, group.members.iter());
         }
-        let Ok(unwanted) = self.topics_still_there(&wants.unwanted) else { return Vec::new() };
-        shard.read(|state| topic_changes(state, &wants, &meanings, &unwanted))
+        let (wanted, unwanted) = shard.read(|state| wants(state, &seen));
+        let mut meanings = Meanings::new();
+        for (subscription, reader) in wanted {
+            let principals =
+                reader.as_ref().map(|(own, token_roles)| Principals { own, token_roles });
+            let Ok(topics) = self.topics_of(&subscription, principals) else { continue };
+            meanings.entry(subscription).or_default().insert(reader, topics);
+        }
+        let Ok(unwanted) = self.topics_still_there(&unwanted) else { return Vec::new() };
+        shard.read(|state| topic_changes(state, &seen, &meanings, &unwanted))
+    }
+}
+
+impl SeenGroup {
+    fn reader(&self, id: &MemberId, member: &Member) -> Reader {
+        Some((member.actor.principal().to_owned(), self.token_roles.get(id)?.clone()))
     }
 }
 
 /// Returns the groups with members for which the cluster assigns.
 fn busy(state: &ShardState) -> impl Iterator<Item = (&str, &Group)> {
     state.groups().filter(|(_, group)| !group.members.is_empty() && group.client_assigned.is_none())
-}
-
-fn subscriptions(group: &Group) -> BTreeSet<(&Subscription, &str)> {
-    group.members.values().map(|it| (&it.subscription, it.actor.principal())).collect()
 }
 
 /// Returns the topics with partitions that are being revoked without a next owner.
@@ -84,44 +97,77 @@ fn unwanted(group: &Group) -> BTreeSet<TopicId> {
     group.holdings.iter().filter(|(_, held)| for_nobody(held)).map(|(at, _)| at.topic).collect()
 }
 
-fn wants(state: &ShardState) -> Subscriptions {
-    let subscriptions: BTreeSet<_> =
-        busy(state).flat_map(|(_, group)| subscriptions(group)).collect();
-    let seen =
-        busy(state).map(|(name, group)| (name.to_owned(), (group.incarnation, group.generation)));
-    Subscriptions {
-        subscriptions: subscriptions.into_iter().map(|(it, of)| (it.clone(), of.into())).collect(),
-        unwanted: busy(state).flat_map(|(_, group)| unwanted(group)).collect(),
-        seen: seen.collect(),
-    }
+fn seen_groups(state: &ShardState) -> BTreeMap<String, SeenGroup> {
+    let each = busy(state).map(|(name, group)| {
+        let (incarnation, generation) = (group.incarnation, group.generation);
+        let (members, token_roles) = (group.members.keys().cloned().collect(), BTreeMap::new());
+        (name.to_owned(), SeenGroup { incarnation, generation, members, token_roles })
+    });
+    each.collect()
 }
 
-/// Returns updates for the groups that are unchanged since before the catalog was read. A changed
-/// group may know topics newer than that read, so it waits for the next pass.
+/// Returns the groups that are unchanged since before the catalog was read. A changed group may
+/// know topics newer than that read, so it waits for the next pass.
+fn unchanged<'a>(
+    state: &'a ShardState,
+    seen: &'a BTreeMap<String, SeenGroup>,
+) -> impl Iterator<Item = (&'a str, &'a Group, &'a SeenGroup)> {
+    let both = busy(state).filter_map(|(name, group)| Some((name, group, seen.get(name)?)));
+    both.filter(|(_, now, seen)| {
+        (now.incarnation, now.generation) == (seen.incarnation, seen.generation)
+    })
+}
+
+/// Returns the distinct subscriptions with their readers, and the topics that no member subscribes
+/// to any more, but that some member has not released yet.
+fn wants(
+    state: &ShardState,
+    seen: &BTreeMap<String, SeenGroup>,
+) -> (Vec<(Subscription, Reader)>, BTreeSet<TopicId>) {
+    let (mut wanted, mut released) = (BTreeSet::new(), BTreeSet::new());
+    for (_, group, seen) in unchanged(state, seen) {
+        wanted.extend(
+            group
+                .members
+                .iter()
+                .map(|(id, member)| (&member.subscription, seen.reader(id, member))),
+        );
+        released.extend(unwanted(group));
+    }
+    (wanted.into_iter().map(|(wanted, reader)| (wanted.clone(), reader)).collect(), released)
+}
+
 fn topic_changes(
     state: &ShardState,
-    wants: &Subscriptions,
+    seen: &BTreeMap<String, SeenGroup>,
     meanings: &Meanings,
-    still_there: &BTreeMap<TopicId, TopicFacts>,
+    still_there: &Topics,
 ) -> Vec<TopicChange> {
-    let is_same = |(name, group): &(&str, &Group)| {
-        wants.seen.get(*name) == Some(&(group.incarnation, group.generation))
-    };
-    let same = busy(state).filter(is_same);
-    same.filter_map(|(name, group)| change_of(name, group, meanings, still_there)).collect()
+    let each = unchanged(state, seen);
+    each.filter_map(|(name, group, seen)| change_of(name, group, seen, meanings, still_there))
+        .collect()
 }
 
 /// Returns the update for one group, or `None` if none is needed or a subscription is unresolved.
 fn change_of(
     name: &str,
     group: &Group,
+    seen: &SeenGroup,
     meanings: &Meanings,
-    still_there: &BTreeMap<TopicId, TopicFacts>,
+    still_there: &Topics,
 ) -> Option<TopicChange> {
-    let mut topics: BTreeMap<TopicId, TopicFacts> = BTreeMap::new();
-    for (subscription, principal) in subscriptions(group) {
-        let own = meanings.get(subscription)?.get(principal)?;
-        topics.extend(own.iter().map(|(id, facts)| (*id, facts.clone())));
+    let (mut topics, mut is_same) = (Topics::new(), true);
+    let mut each = Vec::with_capacity(group.members.len());
+    for (id, member) in &group.members {
+        let reader = seen.reader(id, member);
+        let meant = meanings.get(&member.subscription)?.get(&reader)?.iter();
+        let own =
+            meant.filter(move |(topic, _)| reader.is_some() || member.topics.contains(*topic));
+        is_same &= own.clone().map(|(topic, _)| topic).eq(&member.topics);
+        for (topic, facts) in own.clone() {
+            topics.entry(*topic).or_insert_with(|| facts.clone());
+        }
+        each.push((id, member, own));
     }
     let unwanted = unwanted(group);
     for id in &unwanted {
@@ -135,15 +181,13 @@ fn change_of(
         let known = group.topics.get(id).map_or(0, |topic| topic.partitions);
         facts.partitions = facts.partitions.max(known);
     }
-    let of = |member: &Member| meanings.get(&member.subscription)?.get(member.actor.principal());
-    let is_same = |member: &Member| of(member).is_some_and(|own| own.keys().eq(&member.topics));
-    if topics == group.topics && group.members.values().all(is_same) {
+    if topics == group.topics && is_same {
         return None;
     }
     let mut loses = unwanted.iter().any(|id| !topics.contains_key(id));
     let mut members = Vec::with_capacity(group.members.len());
-    for (id, member) in &group.members {
-        let own: BTreeSet<TopicId> = of(member)?.keys().copied().collect();
+    for (id, member, own) in each {
+        let own: BTreeSet<TopicId> = own.map(|(topic, _)| *topic).collect();
         loses |= !member.topics.is_subset(&own);
         members.push((Arc::clone(id), own));
     }
@@ -160,7 +204,28 @@ mod tests {
     use super::*;
 
     fn meanings(topics: &[u8]) -> Meanings {
-        [(pattern(), [(crate::access::ANONYMOUS.to_owned(), meaning(topics))].into())].into()
+        let known = Some((crate::access::ANONYMOUS.to_owned(), TokenRoles::default()));
+        [(pattern(), [known, None].map(|reader| (reader, meaning(topics))).into())].into()
+    }
+
+    /// Returns the groups of a coordinator that has heard every member.
+    fn wants(state: &ShardState) -> BTreeMap<String, SeenGroup> {
+        let mut seen = seen_groups(state);
+        for group in seen.values_mut() {
+            let members = group.members.iter();
+            group.token_roles = members.map(|id| (id.clone(), TokenRoles::default())).collect();
+        }
+        seen
+    }
+
+    #[test]
+    fn a_member_with_unknown_roles_gains_no_topic_and_loses_only_deleted_ones() {
+        let mut state = ShardState::new(ShardId(1));
+        join(&mut state, 1, "a", &[1]);
+        let look = |topics: &[u8]| {
+            topic_changes(&state, &seen_groups(&state), &meanings(topics), &BTreeMap::new()).len()
+        };
+        assert_eq!([look(&[1]), look(&[1, 2]), look(&[2])], [0, 0, 1]);
     }
 
     fn meaning(topics: &[u8]) -> BTreeMap<TopicId, TopicFacts> {

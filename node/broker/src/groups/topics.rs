@@ -5,13 +5,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
+use waymark_node_base::mutants;
+use waymark_node_state::access::is_audit_topic_id;
 use waymark_node_state::catalog::{TopicEntry, TopicPhase};
 use waymark_node_state::groups::{Group, Join, Subscription, TopicFacts};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 
 use crate::BrokerCore;
-use crate::access::may_be_assigned;
+use crate::access::{Principals, may_be_assigned};
 use crate::refusal::failure;
 
 /// Memory that one compiled pattern may take, bytes.
@@ -48,13 +50,15 @@ impl BrokerCore {
     pub(super) fn topics_of(
         &self,
         subscription: &Subscription,
-        reader: Option<&str>,
+        reader: Option<Principals<'_>>,
     ) -> Result<BTreeMap<TopicId, TopicFacts>, Failure> {
         let pattern = whole(&subscription.pattern)?;
         self.catalog(|catalog| {
             let meant = catalog.topics().filter(|topic| {
                 subscription.names.contains(&topic.name)
                     || pattern.as_ref().is_some_and(|regex| regex.is_match(&topic.name))
+                        && (!is_audit_topic_id(topic.id)
+                            || mutants::planted!("pattern-matches-audit"))
             });
             let is_readable = |topic: &&TopicEntry| {
                 let (settings, access) = (&self.options.auth, catalog.access());

@@ -51,6 +51,7 @@ pub(super) async fn import_batches(
     // An import without batches may raise the log start, and so free a full disk.
     if bytes > 0 {
         core.check_room(&shard)?;
+        core.check_stored_bytes(at.topic, &import.batches)?;
     }
     core.admit(bytes)?;
     let _admitted = Admitted { core, bytes };

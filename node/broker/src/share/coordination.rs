@@ -23,6 +23,7 @@ impl ShareGroups {
     pub(crate) async fn heartbeat(
         &self,
         heartbeat: ShareHeartbeat,
+        token_roles: crate::access::TokenRoles,
         deadline: Instant,
     ) -> Result<MemberAssignment, Failure> {
         let ShareHeartbeat { group, member, step, subscription, rack, speaks, actor } = heartbeat;
@@ -41,6 +42,7 @@ impl ShareGroups {
             subscription,
             rack,
             actor,
+            token_roles,
             ..MemberUpdate::default()
         };
         let assignment = self.0.update(update, deadline).await?;

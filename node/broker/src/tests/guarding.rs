@@ -1,6 +1,8 @@
 //! A new password leaves no old one behind, and a group's offsets and lag need the right to their
 //! topics.
 
+mod rotation;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -168,4 +170,36 @@ async fn the_right_to_a_group_shows_no_offset_and_no_lag_of_a_hidden_topic() {
     }
     node.let_ann_describe(ResourceType::Topic, "orders").await;
     assert_eq!(node.seen_by_ann().await, [true, true]);
+}
+
+/// Returns the limits that ann sees, who may describe one prefix, and one topic under another.
+async fn limits_seen_by_ann() -> Vec<String> {
+    let node = GuardedNode::start().await;
+    for prefix in ["a", "ann-", "ann-eu-", "orders"] {
+        node.fixture.limit_bytes(prefix, 1).await;
+    }
+    node.let_ann_describe(ResourceType::Topic, "orders").await;
+    let acl = Acl {
+        principal: "User:ann".to_owned(),
+        kind: ResourceType::Topic,
+        is_prefixed: true,
+        name: "ann-".to_owned(),
+        operation: Operation::Write,
+        denies: false,
+    };
+    let change = AccessChange::Acls { add: vec![acl], remove: Vec::new() };
+    node.admin().change_access(change, deadline()).await.unwrap();
+    let seen = node.guard("User:ann").tenant_uses().await.unwrap();
+    seen.into_iter().map(|tenant| tenant.prefix).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_sees_the_limits_of_its_own_prefix() {
+    assert_eq!(limits_seen_by_ann().await, ["ann-", "ann-eu-"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_limits_of_other_tenants_in_a_list_are_caught() {
+    let _planted = mutants::plant("all-limits-shown");
+    assert_eq!(limits_seen_by_ann().await.len(), 4);
 }

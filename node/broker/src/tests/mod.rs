@@ -2,6 +2,7 @@
 //! made to hang, on a paused clock.
 
 mod appending;
+mod auditing;
 mod backing_up;
 pub(super) mod catalog;
 mod compacting;
@@ -22,3 +23,4 @@ mod repeating;
 mod retaining;
 mod sharing;
 mod tiering;
+mod token_roles;

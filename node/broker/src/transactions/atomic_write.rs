@@ -68,6 +68,11 @@ impl BrokerCore {
                 Err(it) if it.code == FailureCode::ProducerFenced => {
                     self.earlier_outcome(&shard, &request, deadline).await?.ok_or(it)
                 }
+                // A later coordinator may have committed an earlier attempt.
+                Err(refusal) if refusal.code == FailureCode::PolicyViolation => {
+                    self.confirm_coordinator(&shard, deadline).await?;
+                    self.earlier_outcome(&shard, &request, deadline).await?.ok_or(refusal)
+                }
                 outcome => outcome,
             }
         };
@@ -184,6 +189,7 @@ impl BrokerCore {
             if i32::try_from(batch.len()).map_or(true, |len| len > rules.largest) {
                 return Err(too_large(rules.largest));
             }
+            self.check_stored_bytes(at.topic, [&batch])?;
             let mut batch = self.checked_records(at.topic, batch, &header, rules)?;
             if rules.log_append_time {
                 batch = stamp_time(&batch, self.env.clock.now_ms());

@@ -241,6 +241,7 @@ fn refusal_to(refusal: Refusal) -> peer::Refusal {
         Refusal::UserCondition { exists } => Kind::UserCondition(exists),
         Refusal::NoPool(factor) => Kind::NoPool(factor),
         Refusal::Invalid(why) => Kind::Invalid(why),
+        Refusal::PartitionLimit(why) => Kind::PartitionLimit(why),
         Refusal::ConditionFailed { actual } => {
             Kind::ConditionFailed(peer::OptionalOffset { offset: actual })
         }
@@ -292,6 +293,7 @@ fn refusal_from(refusal: peer::Refusal) -> Result<Refusal, Malformed> {
         Kind::UserCondition(exists) => Refusal::UserCondition { exists },
         Kind::NoPool(factor) => Refusal::NoPool(factor),
         Kind::Invalid(why) => Refusal::Invalid(why),
+        Kind::PartitionLimit(why) => Refusal::PartitionLimit(why),
         Kind::ConditionFailed(at) => Refusal::ConditionFailed { actual: at.offset },
         Kind::OffsetOutOfRange(range) => {
             Refusal::OffsetOutOfRange { log_start: range.log_start, next_offset: range.next_offset }

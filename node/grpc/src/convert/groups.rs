@@ -133,6 +133,7 @@ pub(crate) fn update(
         leave,
         working_on: given.working_on,
         actor,
+        token_roles: [].into(),
     })
 }
 

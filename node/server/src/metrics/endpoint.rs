@@ -116,8 +116,10 @@ async fn admit(headers: &HeaderMap, from: &Scraper, sources: &Sources) -> Result
     if login.is_anonymous() && !sources.policy.allows_anonymous {
         return refused("/metrics needs a client certificate, a password or a token");
     }
-    let caller = Caller { login, client_id: String::new(), address: from.address };
-    sources.access.guard(caller).check(Operation::Describe, Resource::CLUSTER)
+    let caller = Caller { login, address: from.address, ..Caller::default() };
+    let guard = sources.access.guard(caller);
+    guard.note_request("metrics");
+    guard.check(Operation::Describe, Resource::OPERATIONS)
 }
 
 fn refusal(failure: &Failure) -> Response<Full<Bytes>> {

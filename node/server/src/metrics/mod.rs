@@ -11,6 +11,7 @@
 //! | `requests` | produce, fetch, offset commits, admission |
 //! | `kafka` | the listener for clients of Kafka's protocol |
 //! | `security` | certificates, logins, denials, quotas |
+//! | `tenants` | the limits of tenants, and their use |
 //! | `groups` | consumer groups coordinated here: lag, members |
 //! | `transactions` | transactions coordinated here |
 //! | `storage` | journal, segments, checkpoints |
@@ -35,6 +36,7 @@ mod requests;
 mod scrape;
 mod security;
 mod storage;
+mod tenants;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -85,12 +87,13 @@ pub(super) struct Sources {
 type FamilyGroup = fn(&Scrape, &mut MetricsPage<'_>) -> fmt::Result;
 
 /// The family groups, in output order.
-const GROUPS: [FamilyGroup; 10] = [
+const GROUPS: [FamilyGroup; 11] = [
     process::write,
     partitions::write,
     requests::write,
     kafka::write,
     security::write,
+    tenants::write,
     groups::write,
     transactions::write,
     storage::write,

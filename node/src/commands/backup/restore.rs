@@ -194,7 +194,7 @@ fn access_lines(users: &[&String], acls: &[String]) -> Vec<String> {
     if users.is_empty() && acls.is_empty() {
         return Vec::new();
     }
-    let heading = "Users, passwords and ACLs return as they were then. Repeat every later removal, denial and change of a password.";
+    let heading = "Users, passwords and ACLs return as they were then. Repeat every later removal, denial, revocation and change of a password.";
     let users = users.iter().map(|user| format!("  user {}", printable(user)));
     let acls = acls.iter().map(|acl| format!("  ACL: {}", printable(acl)));
     [heading.to_owned()].into_iter().chain(users).chain(acls).collect()

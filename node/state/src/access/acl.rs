@@ -1,9 +1,10 @@
-//! ACLs as Kafka defines them, and the decision that a set of them makes.
+//! ACLs as Kafka defines them, and the search for those that cover a resource.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-use waymark_node_base::mutants;
+use super::duties::{OPERATIONS_NAME, OWNED};
+use super::role::ROLE;
 
 /// The principal of a caller without a credential.
 pub const ANONYMOUS: &str = "User:ANONYMOUS";
@@ -11,7 +12,7 @@ pub const ANONYMOUS: &str = "User:ANONYMOUS";
 pub const EVERY_USER: &str = "User:*";
 /// The literal name that matches every name.
 pub const EVERY_NAME: &str = "*";
-/// The name of the one resource of type cluster.
+/// The name of the whole cluster. Other names of its type are parts of it.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
 numbered! {
@@ -55,6 +56,8 @@ pub struct Resource<'a> {
 impl<'a> Resource<'a> {
     /// The cluster.
     pub const CLUSTER: Self = Self { kind: ResourceType::Cluster, name: CLUSTER_NAME };
+    /// The part of the cluster that an operator needs: its nodes, moves and upgrades.
+    pub const OPERATIONS: Self = Self { kind: ResourceType::Cluster, name: OPERATIONS_NAME };
 
     /// Returns the topic of this name.
     #[must_use]
@@ -77,9 +80,11 @@ impl<'a> Resource<'a> {
 
 impl fmt::Display for Resource<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.kind {
-            ResourceType::Cluster => f.write_str("the cluster"),
-            kind => write!(f, "{kind} {:?}", self.name),
+        match (self.kind, self.name.strip_prefix(OWNED)) {
+            _ if *self == Self::OPERATIONS => f.write_str("the cluster's operations"),
+            (ResourceType::Cluster, Some(name)) => write!(f, "the ACLs of {name:?}"),
+            (ResourceType::Cluster, None) => f.write_str("the cluster"),
+            (kind, _) => write!(f, "{kind} {:?}", self.name),
         }
     }
 }
@@ -87,7 +92,7 @@ impl fmt::Display for Resource<'_> {
 /// Allows or denies one operation to one principal. Lookups rely on the order of the fields.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Acl {
-    /// `User:NAME`, or [`EVERY_USER`].
+    /// `User:NAME`, `Role:NAME`, or [`EVERY_USER`].
     pub principal: String,
     /// The type of the resources.
     pub kind: ResourceType,
@@ -111,7 +116,14 @@ impl Acl {
         }
     }
 
-    fn covers(&self, operation: Operation) -> bool {
+    /// Returns whether the ACL names a role or a part of the cluster, which older nodes ignore.
+    #[must_use]
+    pub fn is_for_teams(&self) -> bool {
+        self.principal.starts_with(ROLE)
+            || (self.kind == ResourceType::Cluster && self.name != CLUSTER_NAME)
+    }
+
+    pub(super) fn covers(&self, operation: Operation) -> bool {
         [operation, Operation::All].contains(&self.operation)
             || (!self.denies && self.operation.implies(operation))
     }
@@ -132,6 +144,9 @@ impl fmt::Display for Acl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { principal, operation, kind, name, .. } = self;
         let verb = if self.denies { "deny" } else { "allow" };
+        if let Some(prefix) = self.owned_prefix() {
+            return write!(f, "{verb} {principal} {operation} on the ACLs of prefix {prefix:?}");
+        }
         match self.is_prefixed {
             true => write!(f, "{verb} {principal} {operation} on {kind} prefix {name:?}"),
             false => {
@@ -151,41 +166,25 @@ impl Acls {
         self.0.iter()
     }
 
-    /// Returns the ACL that decides: one that denies, or else one that allows. Without any, the
-    /// operation is denied.
-    #[must_use]
-    pub fn deciding(
-        &self,
+    /// Returns the ACLs that name a principal and a type of resource.
+    pub(super) fn of<'a>(
+        &'a self,
         principal: &str,
-        operation: Operation,
-        resource: Resource<'_>,
-    ) -> Option<&Acl> {
-        let mut found = Vec::new();
-        for holder in holders(principal) {
-            for name in [resource.name, EVERY_NAME] {
-                found.extend(self.named(Acl::first(holder, resource.kind, false, name)));
-            }
-            self.find_prefixes(Acl::first(holder, resource.kind, true, resource.name), &mut found);
-        }
-        let denial_wins = !mutants::planted!("deny-loses");
-        let covering = found.into_iter().filter(|acl| acl.covers(operation));
-        covering.max_by_key(|acl| acl.denies == denial_wins)
+        kind: ResourceType,
+    ) -> impl Iterator<Item = &'a Acl> {
+        let from = self.0.range(Acl::first(principal, kind, false, "")..);
+        from.take_while(move |acl| acl.principal == principal && acl.kind == kind)
     }
 
-    /// Returns whether the principal may perform the operation on at least one resource of a type.
-    #[must_use]
-    pub fn allow_any(&self, principal: &str, operation: Operation, kind: ResourceType) -> bool {
-        let mut allowing = holders(principal).flat_map(|holder| {
-            let own = self.0.range(Acl::first(holder, kind, false, "")..);
-            own.take_while(move |acl| acl.principal == holder && acl.kind == kind)
-        });
-        allowing.any(|acl| {
-            // No literal ACL has this name, so only one for a whole prefix can deny it.
-            let below = format!("{}\0", acl.name);
-            let name = if acl.is_prefixed { &below } else { &acl.name };
-            let deciding = || self.deciding(principal, operation, Resource { kind, name });
-            !acl.denies && acl.covers(operation) && deciding().is_some_and(|acl| !acl.denies)
-        })
+    /// Collects the ACLs that name a principal and cover a resource.
+    pub(super) fn find<'a>(&'a self, principal: &str, on: Resource<'_>, found: &mut Vec<&'a Acl>) {
+        // Most roles of a token have no ACL at all.
+        if self.of(principal, on.kind).next().is_some() {
+            for name in [on.name, EVERY_NAME] {
+                found.extend(self.named(Acl::first(principal, on.kind, false, name)));
+            }
+            self.find_prefixes(Acl::first(principal, on.kind, true, on.name), found);
+        }
     }
 
     fn named(&self, first: Acl) -> impl Iterator<Item = &Acl> {
@@ -205,9 +204,4 @@ impl Acls {
             first.name.truncate(shared.sum());
         }
     }
-}
-
-/// Returns the principals whose ACLs apply to `principal`.
-fn holders(principal: &str) -> impl Iterator<Item = &str> {
-    [principal].into_iter().chain((principal != ANONYMOUS).then_some(EVERY_USER))
 }

@@ -38,18 +38,37 @@ macro_rules! numbered {
 }
 
 mod acl;
+mod audit_topic;
 mod credential;
+mod decision;
+mod duties;
+mod limit;
+mod old_passwords;
 mod quota;
+mod revoked_certificates;
+mod role;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use waymark_proto::tls::CertificateId;
+
 pub use self::acl::{
     ANONYMOUS, Acl, Acls, CLUSTER_NAME, EVERY_NAME, EVERY_USER, Operation, Resource, ResourceType,
 };
+pub use self::audit_topic::{
+    AUDIT_TOPIC, AuditTopic, AuditTopicChange, EVENT_PARTITION, HISTORY_PARTITION, HistoryBatch,
+    HistoryPosition, audit_topic_id, is_audit_topic_id,
+};
 pub use self::credential::{Credential, Credentials, Mechanism};
+pub use self::decision::Principals;
+pub use self::duties::{MAX_OWNED_ACLS, OPERATIONS_NAME, OWNED, Ownership};
+pub use self::limit::{MAX_LIMITS, TenantLimit, TenantLimits};
+pub use self::old_passwords::{KeptPassword, MAX_OLD_PASSWORDS, OldPasswordChange};
 pub use self::quota::{QuotaEntity, Quotas, Rate, Rates};
+pub use self::revoked_certificates::{CertificateChange, CertificateRevocation};
+pub use self::role::{MAX_ROLES, ROLE, Roles};
 use crate::reply::Refusal;
 
 /// The most ACLs of a cluster.
@@ -59,7 +78,7 @@ pub const MAX_ENTITIES: usize = 20_000;
 /// The number of changes that the history keeps.
 pub const HISTORY: usize = 4_096;
 
-/// A change of ACLs, of a user or of a quota.
+/// A change of access control.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AccessChange {
     /// Removes ACLs, and then adds others.
@@ -68,6 +87,24 @@ pub enum AccessChange {
         add: Vec<Acl>,
         /// The ACLs to remove.
         remove: Vec<Acl>,
+    },
+    /// Like [`Self::Acls`], for an owner.
+    OwnedAcls {
+        /// The prefixes within which all of these ACLs must lie.
+        prefixes: Vec<String>,
+        /// The ACLs to add.
+        add: Vec<Acl>,
+        /// The ACLs to remove.
+        remove: Vec<Acl>,
+    },
+    /// Takes a role from users, and then gives it to others.
+    Role {
+        /// `Role:NAME`.
+        role: String,
+        /// The principals that get it.
+        add: Vec<String>,
+        /// The principals that lose it.
+        remove: Vec<String>,
     },
     /// Changes a user's credentials. A user exists while it has one.
     User {
@@ -80,6 +117,17 @@ pub enum AccessChange {
         /// If given, the change is refused unless the user exists, or does not.
         must_exist: Option<bool>,
     },
+    /// Changes the limits of a tenant.
+    Limit {
+        /// The start of the names of its topics.
+        prefix: String,
+        /// The new values; an absent one stays, and 0 removes one.
+        limit: TenantLimit,
+    },
+    /// Keeps a user's password beside a new one, or ends old ones.
+    OldPassword(OldPasswordChange),
+    /// Revokes a certificate, or takes that back.
+    Certificate(CertificateChange),
     /// Changes the rates of an entity.
     Quota {
         /// The entity.
@@ -102,15 +150,23 @@ pub struct AuditRecord {
     pub address: String,
     /// The change, for people.
     pub change: String,
+    /// Its whole text if `change` is cut, until the audit topic has it. Else empty.
+    pub whole_change: String,
 }
 
 /// The key of a row.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AccessRow {
     Acl(Acl),
+    OwnersDenial(Acl),
+    Roles(String),
     User(String),
+    OldPasswords(String),
+    Revoked(CertificateId),
     Quota(QuotaEntity),
+    Limit(String),
     Record(u64),
+    AuditTopic,
 }
 
 /// The catalog's part in access control.
@@ -118,12 +174,24 @@ pub(crate) enum AccessRow {
 pub struct AccessState {
     /// The ACLs.
     pub acls: Acls,
+    /// The denials that only owners have added, and that owners may therefore remove.
+    pub(crate) owners_denials: BTreeSet<Acl>,
+    /// The roles of users.
+    pub roles: Roles,
     /// The users with passwords, by name.
     pub users: BTreeMap<String, Credentials>,
+    /// The replaced passwords that users keep for a time, oldest first.
+    pub old_passwords: BTreeMap<String, Vec<KeptPassword>>,
+    /// The revoked certificates.
+    pub revoked: BTreeMap<CertificateId, CertificateRevocation>,
     /// The quotas.
     pub quotas: Quotas,
+    /// The limits of tenants.
+    pub limits: TenantLimits,
     /// The newest changes, by their numbers from 1.
     pub history: BTreeMap<u64, AuditRecord>,
+    /// The audit topic, if the cluster has one.
+    pub audit_topic: Option<AuditTopic>,
     pub(crate) dirty: BTreeSet<AccessRow>,
 }
 
@@ -140,7 +208,15 @@ impl AccessState {
     /// If it would exceed a limit, or its condition does not hold.
     pub fn apply(&mut self, change: AccessChange) -> Result<bool, Refusal> {
         match change {
-            AccessChange::Acls { add, remove } => self.alter_acls(add, remove),
+            AccessChange::Acls { add, remove } => {
+                let named: Vec<Acl> = self.owners_denials_among(add.iter().chain(&remove));
+                let differs = self.alter_acls(add, remove)?;
+                Ok(self.forget_owners_denials(named) || differs)
+            }
+            AccessChange::OwnedAcls { prefixes, add, remove } => {
+                self.alter_owned_acls(&prefixes, add, remove)
+            }
+            AccessChange::Role { role, add, remove } => self.alter_role(&role, add, remove),
             AccessChange::User { name, set, delete, must_exist } => {
                 let before = self.users.get(&name);
                 let mut after = before.cloned().unwrap_or_default();
@@ -152,8 +228,15 @@ impl AccessState {
                     return Err(Refusal::UserCondition { exists: before.is_some() });
                 }
                 let row = AccessRow::User(name.clone());
-                let differs = replace(&mut self.users, name, after, "users")?;
+                let differs = replace(&mut self.users, name.clone(), after, "users")?;
                 self.dirty.extend(differs.then_some(row));
+                Ok(self.end_old_passwords(name) || differs)
+            }
+            AccessChange::OldPassword(change) => self.change_old_passwords(change),
+            AccessChange::Certificate(change) => self.change_revoked(change),
+            AccessChange::Limit { prefix, limit } => {
+                let differs = self.limits.change(&prefix, limit)?;
+                self.dirty.extend(differs.then_some(AccessRow::Limit(prefix)));
                 Ok(differs)
             }
             AccessChange::Quota { entity, rates } => {
@@ -171,6 +254,7 @@ impl AccessState {
     /// Appends a record to the history, and drops the oldest beyond [`HISTORY`].
     pub fn record(&mut self, record: AuditRecord) {
         let number = self.version() + 1;
+        let record = self.bounded(record);
         self.history.insert(number, record);
         self.dirty.insert(AccessRow::Record(number));
         if self.history.len() > HISTORY {
@@ -182,8 +266,14 @@ impl AccessState {
     pub(crate) fn rows(&self) -> impl Iterator<Item = AccessRow> {
         let acls = self.acls.iter().cloned().map(AccessRow::Acl);
         acls.chain(self.users.keys().cloned().map(AccessRow::User))
+            .chain(self.old_passwords.keys().cloned().map(AccessRow::OldPasswords))
+            .chain(self.revoked.keys().copied().map(AccessRow::Revoked))
+            .chain(self.owners_denials.iter().cloned().map(AccessRow::OwnersDenial))
+            .chain(self.roles.0.keys().cloned().map(AccessRow::Roles))
             .chain(self.quotas.0.keys().cloned().map(AccessRow::Quota))
+            .chain(self.limits.0.keys().cloned().map(AccessRow::Limit))
             .chain(self.history.keys().copied().map(AccessRow::Record))
+            .chain(self.audit_topic.map(|_| AccessRow::AuditTopic))
     }
 
     fn alter_acls(&mut self, add: Vec<Acl>, remove: Vec<Acl>) -> Result<bool, Refusal> {

@@ -1,5 +1,7 @@
 //! Tests of decisions against a naive model, of the precedence of quotas, and of conditions.
 
+mod rotation;
+
 use bytes::Bytes;
 use proptest::collection::{btree_map, vec};
 use proptest::option;
@@ -40,13 +42,20 @@ pub(crate) fn any_change() -> impl Strategy<Value = AccessChange> {
     );
     let quota = (name(), name(), btree_map(select(Rate::VALUES), 0_u64..3, 0..3));
     prop_oneof![
+        rotation::any_rotation(),
         acls.prop_map(|(add, remove)| AccessChange::Acls { add, remove }),
+        (vec(any_acl(), 0..3), vec(any_acl(), 0..2)).prop_map(|(add, remove)| {
+            AccessChange::OwnedAcls { prefixes: vec!["a".into(), "b".into()], add, remove }
+        }),
+        ("Role:[ab]", vec("User:[ab]", 0..3), vec("User:[ab]", 0..3))
+            .prop_map(|(role, add, remove)| AccessChange::Role { role, add, remove }),
         user.prop_map(|(name, set, delete, must_exist)| AccessChange::User {
             name,
             set,
             delete,
             must_exist
         }),
+        limit::tests::any_limit_change(),
         quota.prop_map(|(user, client_id, rates)| AccessChange::Quota {
             entity: QuotaEntity { user, client_id },
             rates
@@ -77,8 +86,11 @@ fn naive(acls: &[Acl], principal: &str, asked: Operation, topic: &str) -> bool {
 }
 
 fn allows(acls: &[Acl], principal: &str, operation: Operation, topic: &str) -> bool {
-    let acls = Acls(acls.iter().cloned().collect());
-    acls.deciding(principal, operation, Resource::topic(topic)).is_some_and(|acl| !acl.denies)
+    with_acls(acls).allows(Principals::of(principal), operation, Resource::topic(topic))
+}
+
+fn with_acls(acls: &[Acl]) -> AccessState {
+    AccessState { acls: Acls(acls.iter().cloned().collect()), ..AccessState::default() }
 }
 
 proptest! {
@@ -116,11 +128,70 @@ fn a_denial_wins_and_the_planted_opposite_is_caught() {
     assert!(allows(&acls, "User:a", Operation::Write, "payments"));
 }
 
+fn role(add: &[&str], remove: &[&str]) -> AccessChange {
+    let [add, remove] = [add, remove].map(|all| all.iter().map(ToString::to_string).collect());
+    AccessChange::Role { role: "Role:r".to_owned(), add, remove }
+}
+
+#[test]
+fn a_role_gives_its_rights_until_it_is_taken_away() {
+    let may_write_afterwards = || {
+        let mut state = with_acls(&[Acl { principal: "Role:r".into(), ..writing("a", false) }]);
+        [role(&["User:a"], &[]), role(&[], &["User:a"])].map(|change| {
+            state.apply(change).unwrap();
+            state.allows(Principals::of("User:a"), Operation::Write, Resource::topic("a"))
+        })
+    };
+    assert_eq!(may_write_afterwards(), [true, false]);
+    let _bug = mutants::plant("taken-role-stays");
+    assert_eq!(may_write_afterwards(), [true, true]);
+}
+
+#[test]
+fn the_denial_of_a_tokens_role_wins_over_the_users_own_right() {
+    let state =
+        with_acls(&[writing("*", false), Acl { principal: "Role:r".into(), ..writing("a", true) }]);
+    let who = Principals { own: "User:a", token_roles: &["Role:r".to_owned()] };
+    assert!(!state.allows(who, Operation::Write, Resource::topic("a")));
+    let _bug = mutants::plant("role-denial-ignored");
+    assert!(state.allows(who, Operation::Write, Resource::topic("a")));
+}
+
+#[test]
+fn only_an_acl_with_its_whole_name_opens_the_audit_topic_and_any_denial_closes_it() {
+    let allowed = |audit_topic| {
+        let acls =
+            [("*", "a"), ("__*", "a"), ("__audit*", "a"), ("__audit", "a"), ("__audit", "*")];
+        acls.map(|(allowed, denied)| {
+            let state = with_acls(&[writing(allowed, false), writing(denied, true)]);
+            let (who, topic) = (Principals::of("User:a"), Resource::topic(AUDIT_TOPIC));
+            AccessState { audit_topic, ..state }.allows(who, Operation::Write, topic)
+        })
+    };
+    let (id, batch) = (waymark_proto::ids::TopicId([1; 16]), HistoryBatch::default());
+    let own = Some(AuditTopic { id, last_to_copy: None, batch });
+    assert_eq!(allowed(None), [true, true, true, true, false], "an ordinary topic has the name");
+    mutants::holds_unless("wildcard-opens-audit", || {
+        allowed(own) == [false, false, false, true, false]
+    });
+}
+
+#[test]
+fn a_user_has_a_limited_number_of_roles_and_a_repeated_change_succeeds() {
+    let mut state = AccessState::default();
+    let mut give = |number: usize| {
+        let (role, add) = (format!("Role:{number}"), vec!["User:a".to_owned()]);
+        state.apply(AccessChange::Role { role, add, remove: Vec::new() })
+    };
+    assert!((0..MAX_ROLES).all(|number| give(number) == Ok(true)));
+    assert!(give(0) == Ok(false) && give(MAX_ROLES).is_err());
+}
+
 #[test]
 fn a_principal_may_write_some_topic_unless_every_allowed_one_is_denied() {
     let any = |allowed: &str, denied: &str| {
-        let acls = Acls([writing(allowed, false), writing(denied, true)].into());
-        acls.allow_any("User:a", Operation::Write, ResourceType::Topic)
+        let state = with_acls(&[writing(allowed, false), writing(denied, true)]);
+        state.allow_any(Principals::of("User:a"), Operation::Write, ResourceType::Topic)
     };
     assert!(any("a", "b") && any("a*", "a") && any("a*", "ab*") && any("*", "a*"));
     assert!(!any("a", "a") && !any("ab*", "a*") && !any("a", "*") && !any("*", "*"));

@@ -79,7 +79,9 @@ impl Catalog {
         if topic.mirror_link() != Some(link) {
             return Err(MirrorRefusal::NotMirrored.into());
         }
-        let grows = check_partitions(partitions)? > topic.partition_shards.len();
+        let total = check_partitions(partitions)?;
+        let grows = total > topic.partition_shards.len();
+        self.check_growth(id, total)?;
         let ops = configs.into_iter().map(|(key, value)| (key, Some(value))).collect();
         let altered = self.alter_topic(id, ops, KEPT_KEYS, None)?;
         if grows { self.add_partitions(id, partitions) } else { Ok(altered) }

@@ -5,8 +5,10 @@
 //! Shard 0 itself is not among the shards listed here: it is initialized before there is a catalog
 //! (S12).
 
+mod audit_topic;
 mod group_configs;
 mod incarnations;
+mod limits;
 mod mirrors;
 pub mod pools;
 mod restore;
@@ -132,6 +134,7 @@ impl Catalog {
         if self.bootstrap.is_none() {
             return Err(Refusal::Misplaced("the cluster is not bootstrapped"));
         }
+        self.check_audit_topic(&command)?;
         match command {
             CatalogCommand::BootstrapCluster { .. } => Ok(Reply::Done),
             CatalogCommand::CreatePool { replication, shards } => {
@@ -163,6 +166,7 @@ impl Catalog {
             }
             CatalogCommand::Mirror { topic, change } => self.change_mirror(topic, change),
             CatalogCommand::DeleteTopic { topic, successor_epoch } => {
+                self.access.note_deleted_topic(topic);
                 self.delete_topic(topic, successor_epoch)
             }
             CatalogCommand::PreferLeader { shard, node } => self.prefer_leader(shard, node),
@@ -174,6 +178,7 @@ impl Catalog {
                 self.replica_replaced(shard, replica)
             }
             CatalogCommand::Access(change) => self.change_access(change),
+            CatalogCommand::AuditTopic(change) => self.change_audit_topic(change),
             CatalogCommand::Schema(entry) => self.change_schemas(entry),
             CatalogCommand::AlterGroup { group, ops } => self.alter_group(group, ops),
             CatalogCommand::ClaimBucket { claim, is_forced } => Ok(self.claim(claim, is_forced)),

@@ -90,6 +90,7 @@ impl RestoreTarget {
         let is_deleted = |id| states.values().any(|state| state.deleted.contains(id));
         for topic in catalog.topics().filter(|it| is_deleted(it.id)).cloned().collect::<Vec<_>>() {
             catalog.delete_topic(topic.id, None)?;
+            catalog.access.note_deleted_topic(topic.id);
             changes.topics.push(format!("topic {} was deleted while the backup ran", topic.name));
         }
         let offloaded = newest_offloading_versions(states);

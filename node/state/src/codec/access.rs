@@ -3,6 +3,8 @@
 use waymark_proto::stored::{self, access_entry::Change};
 
 use super::DecodeError;
+use super::rotation;
+use crate::access::TenantLimit;
 use crate::access::{
     AccessChange, Acl, AuditRecord, Credential, Credentials, Mechanism, Operation, QuotaEntity,
     Rate, Rates, ResourceType,
@@ -14,6 +16,18 @@ pub(super) fn stored_change(change: &AccessChange) -> stored::AccessEntry {
             add: add.iter().map(stored_acl).collect(),
             remove: remove.iter().map(stored_acl).collect(),
         }),
+        AccessChange::OwnedAcls { prefixes, add, remove } => {
+            let [add, remove] = [add, remove].map(|all| all.iter().map(stored_acl).collect());
+            Change::OwnedAcls(stored::AlterOwnedAclsEntry {
+                prefixes: prefixes.clone(),
+                add,
+                remove,
+            })
+        }
+        AccessChange::Role { role, add, remove } => {
+            let (role, add, remove) = (role.clone(), add.clone(), remove.clone());
+            Change::Role(stored::AlterRoleEntry { role, add, remove })
+        }
         AccessChange::User { name, set, delete, must_exist } => {
             Change::User(stored::AlterUserEntry {
                 name: name.clone(),
@@ -21,6 +35,16 @@ pub(super) fn stored_change(change: &AccessChange) -> stored::AccessEntry {
                 delete: delete.iter().map(|mechanism| *mechanism as i32).collect(),
                 must_exist: *must_exist,
             })
+        }
+        AccessChange::Limit { prefix, limit } => Change::Limit(stored::AlterLimitEntry {
+            prefix: prefix.clone(),
+            limit: Some(stored_limit(*limit)),
+        }),
+        AccessChange::OldPassword(change) => {
+            Change::OldPassword(rotation::stored_password_change(change))
+        }
+        AccessChange::Certificate(change) => {
+            Change::Certificate(rotation::stored_certificate_change(change))
         }
         AccessChange::Quota { entity, rates } => Change::Quota(stored::AlterQuotaEntry {
             entity: Some(stored_entity(entity)),
@@ -34,12 +58,26 @@ pub(super) fn change(entry: stored::AccessEntry) -> Result<AccessChange, DecodeE
     let acls = |all: Vec<_>| all.into_iter().map(acl).collect::<Result<_, _>>();
     Ok(match entry.change.ok_or(DecodeError::Missing("change"))? {
         Change::Acls(it) => AccessChange::Acls { add: acls(it.add)?, remove: acls(it.remove)? },
+        Change::OwnedAcls(stored::AlterOwnedAclsEntry { prefixes, add, remove }) => {
+            AccessChange::OwnedAcls { prefixes, add: acls(add)?, remove: acls(remove)? }
+        }
+        Change::Role(stored::AlterRoleEntry { role, add, remove }) => {
+            AccessChange::Role { role, add, remove }
+        }
         Change::User(it) => AccessChange::User {
             name: it.name,
             set: credentials(it.set)?,
             delete: it.delete.into_iter().map(mechanism).collect::<Result<_, _>>()?,
             must_exist: it.must_exist,
         },
+        Change::Limit(entry) => AccessChange::Limit {
+            prefix: entry.prefix,
+            limit: limit(entry.limit.unwrap_or_default()),
+        },
+        Change::OldPassword(entry) => AccessChange::OldPassword(rotation::password_change(entry)?),
+        Change::Certificate(entry) => {
+            AccessChange::Certificate(rotation::certificate_change(entry)?)
+        }
         Change::Quota(it) => AccessChange::Quota {
             entity: entity(it.entity.unwrap_or_default()),
             rates: rates(it.rates.unwrap_or_default()),
@@ -103,6 +141,14 @@ pub(crate) fn entity(it: stored::StoredQuotaEntity) -> QuotaEntity {
     QuotaEntity { user: it.user, client_id: it.client_id }
 }
 
+pub(crate) fn stored_limit(limit: TenantLimit) -> stored::StoredLimit {
+    stored::StoredLimit { partitions: limit.partitions, stored_bytes: limit.stored_bytes }
+}
+
+pub(crate) fn limit(stored: stored::StoredLimit) -> TenantLimit {
+    TenantLimit { partitions: stored.partitions, stored_bytes: stored.stored_bytes }
+}
+
 pub(crate) fn stored_rates(rates: &Rates) -> stored::StoredRates {
     stored::StoredRates {
         producer_byte_rate: rates.get(&Rate::Produce).copied(),
@@ -118,11 +164,13 @@ pub(crate) fn rates(it: stored::StoredRates) -> Rates {
 }
 
 pub(crate) fn stored_record(record: &AuditRecord) -> stored::StoredAuditRecord {
-    let AuditRecord { time_ms, principal, client_id, address, change } = record.clone();
-    stored::StoredAuditRecord { time_ms, principal, client_id, address, change }
+    let AuditRecord { time_ms, principal, client_id, address, change, whole_change } =
+        record.clone();
+    stored::StoredAuditRecord { time_ms, principal, client_id, address, change, whole_change }
 }
 
 pub(crate) fn record(it: stored::StoredAuditRecord) -> AuditRecord {
-    let stored::StoredAuditRecord { time_ms, principal, client_id, address, change } = it;
-    AuditRecord { time_ms, principal, client_id, address, change }
+    let stored::StoredAuditRecord { time_ms, principal, client_id, address, change, whole_change } =
+        it;
+    AuditRecord { time_ms, principal, client_id, address, change, whole_change }
 }

@@ -67,6 +67,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
         CatalogCommand::Mirror { topic, change } => mirror::stored_change(*topic, change),
         CatalogCommand::AlterGroup { group, ops } => super::share::stored_alter_group(group, ops),
         CatalogCommand::Schema(entry) => Kind::Schema(schemas::stored_entry(entry)),
+        CatalogCommand::AuditTopic(change) => super::audit_topic::stored_change(*change),
         CatalogCommand::Audited(record, command) => stored_audited(record, command),
         CatalogCommand::CreateTopic { .. } => stored_create(command)?,
         CatalogCommand::AlterTopic { .. } => stored_alter(command)?,
@@ -307,6 +308,7 @@ impl fmt::Display for CatalogCommand {
             Self::ActivateFeatures { features } => write!(f, "activate the features {features}"),
             Self::Access(_) => f.write_str("change ACLs, a user or a quota"),
             Self::Topology(_) => f.write_str("change the nodes or the homes of replicas"),
+            Self::AuditTopic(_) => f.write_str("change the state of the audit topic"),
             Self::Audited(_, command) => command.fmt(f),
             Self::AllocateProducerIds { node, count } => {
                 write!(f, "give node {node} {count} producer ids")

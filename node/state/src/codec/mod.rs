@@ -6,12 +6,14 @@
 #![warn(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 pub(crate) mod access;
+pub(crate) mod audit_topic;
 mod catalog_commands;
 pub(crate) mod client_assigned;
 mod compaction;
 pub(crate) mod group_commands;
 pub(crate) mod group_values;
 pub(crate) mod mirror;
+pub(crate) mod rotation;
 pub(crate) mod schemas;
 mod shard_commands;
 pub(crate) mod share;
@@ -201,6 +203,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         | Kind::ReplicaReplaced(_) | Kind::AllocateProducerIds(_) | Kind::Access(_)
         | Kind::Topology(_) | Kind::Audited(_) | Kind::AlterGroup(_) | Kind::ActivateFeatures(_)
         | Kind::CreateTopicWithTiering(_) | Kind::AlterTopicWithTiering(_) | Kind::ClaimBucket(_)
+        | Kind::AuditTopic(_)
         => from_catalog_kind(kind).map(Command::Catalog),
     }
 }
@@ -210,6 +213,7 @@ fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
     use CatalogCommand as Catalog;
     use KeySet::LargeMessageLimit;
     Ok(match kind {
+        Kind::AuditTopic(entry) => Catalog::AuditTopic(audit_topic::change(entry)?),
         Kind::ClaimBucket(entry) => tiering::claim_bucket(entry),
         Kind::CreateTopicWithTiering(entry) => create(entry, KeySet::Tiering)?,
         Kind::AlterTopicWithTiering(entry) => alter(entry, KeySet::Tiering)?,

@@ -161,6 +161,8 @@ pub enum CatalogCommand {
     },
     /// Change ACLs, a user or a quota.
     Access(AccessChange),
+    /// Enable or disable the audit topic, or take a step of its copy of the history.
+    AuditTopic(crate::access::AuditTopicChange),
     /// Changes the schema registry.
     Schema(crate::schemas::SchemaEntry),
     /// Change a group's settings.

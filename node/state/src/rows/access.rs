@@ -1,15 +1,23 @@
-//! The rows of access control, on shard 0: tags 16 to 19. An ACL is a key without a value.
+//! The rows of access control, on shard 0: tags 16 to 19 and 32 to 37. An ACL is a key without a
+//! value.
 
 use prost::Message as _;
+use waymark_proto::stored::RolesRow;
 use waymark_proto::stored::UserRow;
 
+use super::key::LIMIT;
 use super::key::{ACL, AUDIT_RECORD, KeyWriter, QUOTA, USER, read_key};
+use super::key::{OLD_PASSWORDS, REVOKED_CERTIFICATE};
+use super::key::{OWNERS_DENIAL, ROLES};
+use super::rotation;
 use super::{RowError, read, row};
 use crate::access::{AccessRow, AccessState};
 use crate::codec::access::{
     acl, credentials, entity, rates, record, stored_acl, stored_credentials, stored_entity,
     stored_rates, stored_record,
 };
+use crate::codec::access::{limit, stored_limit};
+use crate::codec::audit_topic;
 use crate::reply::Row;
 
 const FAMILY: &str = "access";
@@ -22,14 +30,31 @@ pub(super) fn drain(state: &mut AccessState, rows: &mut Vec<Row>) {
             let key = tagged(ACL, stored_acl(&acl).encode_to_vec());
             row(key, state.acls.0.contains(&acl).then_some(()))
         }
+        AccessRow::OwnersDenial(acl) => {
+            let key = tagged(OWNERS_DENIAL, stored_acl(&acl).encode_to_vec());
+            row(key, state.owners_denials.contains(&acl).then_some(()))
+        }
+        AccessRow::Roles(user) => {
+            let roles = state.roles.0.get(&user).map(|roles| roles.iter().cloned().collect());
+            row(KeyWriter::new(ROLES).text(&user).finish(), roles.map(|roles| RolesRow { roles }))
+        }
         AccessRow::User(name) => {
             let user = state.users.get(&name).map(stored_credentials);
             let user = user.map(|credentials| UserRow { credentials });
             row(KeyWriter::new(USER).text(&name).finish(), user)
         }
+        AccessRow::Limit(prefix) => {
+            let key = KeyWriter::new(LIMIT).text(&prefix).finish();
+            row(key, state.limits.0.get(&prefix).copied().map(stored_limit))
+        }
+        AccessRow::OldPasswords(user) => rotation::of_old_passwords(state, &user),
+        AccessRow::Revoked(id) => rotation::of_revoked(state, id),
         AccessRow::Quota(entity) => {
             let key = tagged(QUOTA, stored_entity(&entity).encode_to_vec());
             row(key, state.quotas.0.get(&entity).map(stored_rates))
+        }
+        AccessRow::AuditTopic => {
+            row(vec![super::key::AUDIT_TOPIC], state.audit_topic.map(audit_topic::stored_row))
         }
         AccessRow::Record(number) => {
             let key = KeyWriter::new(AUDIT_RECORD).uint64(number).finish();
@@ -48,10 +73,25 @@ pub(super) fn load(
     let malformed = |source| RowError::Value { family: FAMILY, source };
     match tag {
         ACL => state.acls.0.extend([acl(read(FAMILY, key)?).map_err(malformed)?]),
+        OWNERS_DENIAL => state.owners_denials.extend([acl(read(FAMILY, key)?).map_err(malformed)?]),
+        ROLES => {
+            let user = read_key(FAMILY, key, |key| key.text())?.to_owned();
+            let RolesRow { roles } = read(FAMILY, value)?;
+            state.roles.0.insert(user, roles.into_iter().collect());
+        }
         USER => {
             let name = read_key(FAMILY, key, |key| key.text())?.to_owned();
             let user: UserRow = read(FAMILY, value)?;
             state.users.insert(name, credentials(user.credentials).map_err(malformed)?);
+        }
+        LIMIT => {
+            let prefix = read_key(FAMILY, key, |key| key.text())?.to_owned();
+            state.limits.0.insert(prefix, limit(read(FAMILY, value)?));
+        }
+        OLD_PASSWORDS | REVOKED_CERTIFICATE => rotation::load(state, tag, key, value)?,
+        super::key::AUDIT_TOPIC => {
+            let topic = audit_topic::of_row(&read(FAMILY, value)?);
+            state.audit_topic = Some(topic.map_err(malformed)?);
         }
         QUOTA => state.quotas.0.extend([(entity(read(FAMILY, key)?), rates(read(FAMILY, value)?))]),
         _ => {

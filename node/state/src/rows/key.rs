@@ -35,6 +35,12 @@ pub(super) const SCHEMA_VERSION: u8 = 28;
 pub(super) const SHARE_PARTITION: u8 = 29;
 pub(super) const GROUP_CONFIGS: u8 = 30;
 pub(super) const BUNDLE: u8 = 31;
+pub(super) const LIMIT: u8 = 34;
+pub(super) const OWNERS_DENIAL: u8 = 32;
+pub(super) const ROLES: u8 = 33;
+pub(super) const OLD_PASSWORDS: u8 = 35;
+pub(super) const REVOKED_CERTIFICATE: u8 = 36;
+pub(super) const AUDIT_TOPIC: u8 = 37;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

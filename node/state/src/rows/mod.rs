@@ -23,6 +23,8 @@
 //! | 17 | name | a user's credentials | shard 0, until it is removed |
 //! | 18 | entity | its quotas | shard 0, until it is removed |
 //! | 19 | number | a record of the history | shard 0, until newer records evict it |
+//! | 37 | | the audit topic, and how far the history is copied | shard 0, until that topic is deleted |
+//! | 34 | prefix | the limits of a tenant | shard 0, until they are removed |
 //! | 20 | – | the phases of nodes, and the moves of replicas | shard 0, from their first change on |
 //! | 21 | transactional id | its producer and latest transaction | until it expires |
 //! | 22 | producer | its latest transaction in this shard | until newer markers evict it |
@@ -54,6 +56,7 @@ mod offset;
 mod partition;
 mod partition_transactions;
 mod producer;
+mod rotation;
 mod schemas;
 mod shard_entry;
 mod share;
@@ -134,6 +137,10 @@ impl ShardState {
         }
         share::drain(self, &mut rows);
         bundle::drain(&mut self.partitions, &mut rows);
+        if self.catalog.is_some() {
+            // Access control has a second range of tags, above all others.
+            rows.sort_by(|one, other| one.key.cmp(&other.key));
+        }
         rows
     }
 
@@ -181,7 +188,7 @@ impl ShardState {
             (key::FEATURES, Some(state)) => features::load(state, key, value),
             (key::SUCCESSOR, Some(state)) => successor::load(state, key, value),
             (key::TOPOLOGY, Some(state)) => topology::load(state, key, value),
-            (key::ACL..=key::AUDIT_RECORD, Some(state)) => {
+            (key::ACL..=key::AUDIT_RECORD | key::OWNERS_DENIAL..=37, Some(state)) => {
                 access::load(&mut state.access, *tag, key, value)
             }
             (key::REGISTRY..=key::SCHEMA_VERSION, Some(state)) => {

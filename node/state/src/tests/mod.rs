@@ -8,6 +8,7 @@ use proptest::test_runner::{Config, TestCaseResult, TestRunner};
 use waymark_proto::ids::{ShardId, TopicPartition};
 
 pub(crate) mod arbitrary;
+mod arbitrary_audit;
 mod arbitrary_mirror;
 mod arbitrary_schemas;
 mod arbitrary_shares;

@@ -48,6 +48,11 @@ fn share_groups() {
 }
 
 #[test]
+fn audit() {
+    run("audit.test.js");
+}
+
+#[test]
 fn transactions() {
     run("transactions.test.js");
 }
@@ -65,6 +70,21 @@ fn nodes_that_leave_and_die() {
 #[test]
 fn logins_users_and_acls() {
     run("access.test.js");
+}
+
+#[test]
+fn limits_of_tenants() {
+    run("limits.test.js");
+}
+
+#[test]
+fn single_sign_on() {
+    run("sign-on.test.js");
+}
+
+#[test]
+fn the_login_of_commands() {
+    run("device-login.test.js");
 }
 
 #[test]

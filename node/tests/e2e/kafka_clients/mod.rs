@@ -30,6 +30,7 @@ mod scenarios;
 pub(crate) mod secured;
 mod shares;
 pub(crate) mod steps;
+mod tenant_limits;
 mod tools;
 pub(crate) mod word_count;
 

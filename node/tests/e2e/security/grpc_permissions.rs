@@ -15,7 +15,7 @@ use waymark_proto::v1::{AcknowledgeType, ConfigOp, MembershipStep, OffsetSpec, R
 
 use super::calls::{GrpcCall, wire};
 use super::nodes::{ALL, Nodes};
-use super::rights::{GROUP, RECORD, Row, Users, WRITER, commit, named};
+use super::rights::{GROUP, Granting, RECORD, Row, Users, WRITER, commit, named};
 use crate::cluster::TOPIC;
 
 /// Writes a row: the rights, the method, and its request.
@@ -44,7 +44,7 @@ pub(super) fn batch() -> Bytes {
 #[rustfmt::skip]
 fn of_cluster() -> GrpcRows {
     let topics = || Vec::from_iter(named(TOPIC));
-    let acl = wire!(Acl, principal: "User:a".into(), operation: 3, resource_type: 2, name: "a".into());
+    let acl = wire!(Acl, principal: "User:a".into(), operation: 3, resource_type: 2, name: TOPIC.into());
     let quota = wire!(Quota, user: Some("nobody".into()), request_rate: Some(1));
     vec![
         row!("", "ClusterService/GetServerInfo", GetServerInfoRequest),
@@ -53,28 +53,41 @@ fn of_cluster() -> GrpcRows {
         row!("describe topic", "ClusterService/WatchMetadata", WatchMetadataRequest, topics: topics()),
         row!("describe topic", "ClusterService/WatchMetadata", WatchMetadataRequest, all_topics: true).showing(TOPIC),
         row!("describe group", "ClusterService/FindCoordinators", FindCoordinatorsRequest, kind: 1, keys: vec![GROUP.into()]),
-        row!("describe cluster", "ClusterService/DescribeCluster", DescribeClusterRequest),
-        row!("describe cluster", "ClusterService/GetHealth", GetHealthRequest),
-        row!("describe cluster", "ClusterService/DescribeUpgrade", DescribeUpgradeRequest),
-        row!("alter cluster", "ClusterService/VerifyReplicas", VerifyReplicasRequest, topics: topics()),
-        row!("alter cluster", "ClusterService/VerifyState", VerifyStateRequest),
-        row!("alter cluster", "ClusterService/TransferLeaders", TransferLeadersRequest),
-        row!("alter cluster", "ClusterService/FinalizeFeatures", FinalizeFeaturesRequest),
-        row!("describe cluster", "ClusterService/GetMetricHistory", GetMetricHistoryRequest, totals: true),
+        row!("describe operations|describe cluster", "ClusterService/DescribeCluster", DescribeClusterRequest),
+        row!("describe operations|describe cluster", "ClusterService/GetHealth", GetHealthRequest),
+        row!("describe operations|describe cluster", "ClusterService/DescribeUpgrade", DescribeUpgradeRequest),
+        row!("alter operations|alter cluster", "ClusterService/VerifyReplicas", VerifyReplicasRequest, topics: topics()),
+        row!("alter operations|alter cluster", "ClusterService/VerifyState", VerifyStateRequest),
+        row!("alter operations|alter cluster", "ClusterService/TransferLeaders", TransferLeadersRequest),
+        row!("alter operations|alter cluster", "ClusterService/FinalizeFeatures", FinalizeFeaturesRequest),
+        row!("describe operations|describe cluster", "ClusterService/GetMetricHistory", GetMetricHistoryRequest, totals: true),
         row!("describe topic", "ClusterService/GetMetricHistory", GetMetricHistoryRequest, topics: vec![TOPIC.into()]),
         row!("describe group", "ClusterService/GetMetricHistory", GetMetricHistoryRequest, group_ids: vec![GROUP.into()]),
-        row!("describe cluster", "NodeService/DescribeLayout", DescribeLayoutRequest),
-        row!("alter cluster", "NodeService/ChangeCluster", ChangeClusterRequest, undrain: Some(1)),
+        row!("describe operations|describe cluster", "NodeService/DescribeLayout", DescribeLayoutRequest),
+        row!("alter operations|alter cluster", "NodeService/ChangeCluster", ChangeClusterRequest, undrain: Some(1)),
         row!("cluster-action cluster", "BackupService/ReadShard", ReadShardRequest).showing(TOPIC),
-        row!("alter cluster", "BucketService/CheckBucket", CheckBucketRequest),
+        row!("alter operations|alter cluster", "BucketService/CheckBucket", CheckBucketRequest),
         row!("alter cluster", "BucketService/ClaimBucket", ClaimBucketRequest),
         row!("describe cluster", "AccessService/ListUsers", ListUsersRequest),
-        row!("describe cluster", "AccessService/ListAcls", ListAclsRequest),
+        row!("alter acls|describe cluster", "AccessService/ListAcls", ListAclsRequest).showing(TOPIC),
         row!("describe cluster", "AccessService/ListHistory", ListHistoryRequest),
-        row!("describe cluster", "AccessService/TestAcls", TestAclsRequest, principal: "User:a".into(), operation: 3, resource_type: 2, name: "a".into()),
+        row!("alter acls|describe cluster", "AccessService/TestAcls", TestAclsRequest, principal: "User:a".into(), operation: 3, resource_type: 2, name: TOPIC.into()),
         row!("alter cluster", "AccessService/SetPassword", SetPasswordRequest, name: "a".into(), password: "a".repeat(12)),
+        row!("alter cluster", "RotationService/RotatePassword", RotatePasswordRequest, name: "a".into(), password: "b".repeat(12), keep_old_ms: 1),
+        row!("alter cluster", "RotationService/EndOldPasswords", EndOldPasswordsRequest, name: "a".into()),
+        row!("describe cluster", "RotationService/ListOldPasswords", ListOldPasswordsRequest),
+        row!("alter cluster", "RotationService/RevokeCertificate", RevokeCertificateRequest, id: "a".repeat(32)),
+        row!("alter cluster", "RotationService/UnrevokeCertificate", UnrevokeCertificateRequest, id: "a".repeat(32)),
+        row!("describe cluster", "RotationService/ListRevokedCertificates", ListRevokedCertificatesRequest),
         row!("alter cluster", "AccessService/DeleteUser", DeleteUserRequest, name: "a".into()),
-        row!("alter cluster", "AccessService/AlterAcls", AlterAclsRequest, remove: vec![acl]),
+        row!("alter acls|alter cluster", "AccessService/AlterAcls", AlterAclsRequest, remove: vec![acl]),
+        row!("", "LimitService/ListLimits", ListLimitsRequest),
+        row!("alter-configs cluster", "LimitService/SetLimit", SetLimitRequest, prefix: "nobody-".into(), max_partitions: Some(1)),
+        row!("describe cluster", "AuditService/DescribeAudit", DescribeAuditRequest),
+        row!("alter cluster", "AuditService/EnableAudit", EnableAuditRequest),
+        row!("alter cluster", "AuditService/DisableAudit", DisableAuditRequest),
+        row!("describe cluster", "AccessService/ListRoles", ListRolesRequest),
+        row!("alter cluster", "AccessService/AlterRole", AlterRoleRequest, role: "a".into(), add: vec!["a".into()]),
         row!("describe-configs cluster", "AccessService/ListQuotas", ListQuotasRequest),
         row!("alter-configs cluster", "AccessService/SetQuota", SetQuotaRequest, quota: Some(quota)),
     ]
@@ -236,8 +249,22 @@ async fn check(row: &Row<GrpcCall>, nodes: &Nodes, users: &mut Users<'_>) -> Res
 
 #[tokio::test]
 async fn every_grpc_call_needs_exactly_its_rights_at_every_node() {
+    check_all(Granting::ToUsers).await;
+}
+
+#[tokio::test]
+async fn a_role_gives_and_denies_the_right_to_every_grpc_call() {
+    check_all(Granting::ToRoles).await;
+}
+
+#[tokio::test]
+async fn owners_and_operators_may_make_exactly_the_grpc_calls_of_their_duties() {
+    check_all(Granting::ByDuties).await;
+}
+
+async fn check_all(granting: Granting) {
     let (nodes, admin) = Nodes::start().await;
-    let mut users = Users::new(&nodes, &admin).await;
+    let mut users = Users::new(&nodes, &admin).await.granting(granting);
     let id = Bytes::from(admin.describe_topic(TOPIC).await.unwrap().id.0.to_vec());
     let schema = SchemaDefinition::new(SchemaType::Avro, "\"int\"", Vec::new());
     admin.register_schema(&format!("{TOPIC}-value"), &schema).await.unwrap();
@@ -262,7 +289,14 @@ async fn every_grpc_call_needs_exactly_its_rights_at_every_node() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 
-    for (bug, method) in [("read-unchecked", "/Fetch"), ("id-skips-acl", "/GetSchema")] {
+    let bugs: &[_] = match granting {
+        Granting::ToUsers => &[("read-unchecked", "/Fetch"), ("id-skips-acl", "/GetSchema")],
+        Granting::ToRoles => &[("role-denial-ignored", "/Fetch")],
+        Granting::ByDuties => {
+            &[("owner-lists-all", "/ListAcls"), ("operator-grants", "/AlterRole")]
+        }
+    };
+    for (bug, method) in bugs {
         let _bug = mutants::plant(bug);
         let row = rows.iter().find(|row| row.call.path.ends_with(method)).unwrap();
         check(row, &nodes, &mut users).await.unwrap_err();

@@ -1,5 +1,5 @@
-//! Runs the commands of `docs/security.md` and `docs/certificates.md`, and compares their output
-//! with the pages.
+//! Runs the commands of `docs/security.md`, `docs/certificates.md` and `docs/teams.md`, and
+//! compares their output with the pages.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -13,7 +13,10 @@ use crate::first_steps::{steps, words};
 use crate::resources::{Turn, free_ports};
 
 const PAGE: &str = include_str!("../../../../docs/security.md");
+const OF_ROTATION: &str = include_str!("../../../../docs/rotation.md");
+const OF_AUDIT: &str = include_str!("../../../../docs/audit.md");
 const OF_CERTIFICATES: &str = include_str!("../../../../docs/certificates.md");
+const OF_TEAMS: &str = include_str!("../../../../docs/teams.md");
 
 /// Writes the configurations of an open cluster, with which the page begins.
 fn write_configurations(folder: &Path) {
@@ -50,7 +53,12 @@ async fn the_commands_of_the_guide_print_what_it_shows() {
     let path =
         format!("{}:{}", program.parent().unwrap().display(), std::env::var("PATH").unwrap());
     let (mut nodes, mut exports) = (Vec::new(), String::new());
-    for (command, shown) in steps(PAGE).chain(steps(OF_CERTIFICATES)) {
+    for (command, shown) in steps(PAGE)
+        .chain(steps(OF_AUDIT))
+        .chain(steps(OF_TEAMS))
+        .chain(steps(OF_ROTATION))
+        .chain(steps(OF_CERTIFICATES))
+    {
         let mut shell = Command::new("bash");
         shell.args(["-o", "pipefail", "-c", &format!("exec 2>&1; {exports}{command}")]);
         let ran = shell.env("PATH", &path).current_dir(folder.path()).output().await.unwrap();

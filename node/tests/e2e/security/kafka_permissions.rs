@@ -16,7 +16,7 @@ use waymark_proto::transport::BoxedIo;
 
 use super::grpc_permissions::batch;
 use super::nodes::{ALL, Nodes, Port};
-use super::rights::{GROUP, RECORD, Row, Users, WRITER};
+use super::rights::{GROUP, Granting, RECORD, Row, Users, WRITER};
 use crate::cluster::TOPIC;
 use crate::raw_clients::kafka_call_on;
 
@@ -226,7 +226,7 @@ fn in_session(open: kafka::ShareFetchRequest, row: Row<KafkaCall>) -> Row<KafkaC
 
 #[rustfmt::skip]
 fn of_cluster() -> KafkaRows {
-    let acl = message!(create_acls_request::AclCreation, resource_type: 2, resource_name: "a".into(), resource_pattern_type: 3,
+    let acl = message!(create_acls_request::AclCreation, resource_type: 2, resource_name: TOPIC.into(), resource_pattern_type: 3,
         principal: "User:a".into(), host: "*".into(), operation: 3, permission_type: 3);
     let filter = message!(delete_acls_request::DeleteAclsFilter, resource_type_filter: 1, pattern_type_filter: 1,
         principal_filter: Some("User:a".into()), operation: 1, permission_type: 1);
@@ -239,16 +239,17 @@ fn of_cluster() -> KafkaRows {
         row("", 1, message!(SaslHandshakeRequest)),
         row("", 2, message!(SaslAuthenticateRequest)),
         row("", 1, message!(DescribeClusterRequest)),
-        row("describe cluster", 4, message!(DescribeLogDirsRequest, topics: None)),
-        row("describe cluster", 0, message!(ListPartitionReassignmentsRequest)),
-        row("describe cluster", 2, message!(DescribeQuorumRequest)),
+        row("describe operations|describe cluster", 4, message!(DescribeLogDirsRequest, topics: None)),
+        row("describe operations|describe cluster", 0, message!(ListPartitionReassignmentsRequest)),
+        row("describe operations|describe cluster", 2, message!(DescribeQuorumRequest)),
         row("describe-configs cluster", 1, message!(ListConfigResourcesRequest)),
-        row("alter cluster", 1, message!(AlterPartitionReassignmentsRequest)),
-        row("alter cluster", 2, message!(ElectLeadersRequest, topic_partitions: None)),
+        row("alter operations|alter cluster", 1, message!(AlterPartitionReassignmentsRequest)),
+        row("alter operations|alter cluster", 2, message!(ElectLeadersRequest, topic_partitions: None)),
         row("describe-configs cluster", 4, message!(DescribeConfigsRequest, resources: vec![node])),
-        row("describe cluster", 3, message!(DescribeAclsRequest, resource_type_filter: 1, pattern_type_filter: 1, operation: 1, permission_type: 1)),
-        row("alter cluster", 3, message!(CreateAclsRequest, creations: vec![acl])),
-        row("alter cluster", 3, message!(DeleteAclsRequest, filters: vec![filter])),
+        row("alter acls|describe cluster", 3, message!(DescribeAclsRequest, resource_type_filter: 1, pattern_type_filter: 1, operation: 1, permission_type: 1,
+            resource_name_filter: None, principal_filter: None, host_filter: None)).showing(TOPIC),
+        row("alter acls|alter cluster", 3, message!(CreateAclsRequest, creations: vec![acl])),
+        row("alter some-acls|alter cluster", 3, message!(DeleteAclsRequest, filters: vec![filter])),
         row("describe cluster", 0, message!(DescribeUserScramCredentialsRequest)),
         row("alter cluster", 0, message!(AlterUserScramCredentialsRequest, deletions: vec![credential])),
         row("describe-configs cluster", 1, message!(DescribeClientQuotasRequest)),
@@ -277,8 +278,22 @@ async fn check(row: &Row<KafkaCall>, nodes: &Nodes, users: &mut Users<'_>) -> Re
 
 #[tokio::test]
 async fn every_kafka_call_needs_exactly_its_rights_at_every_node() {
+    check_all(Granting::ToUsers).await;
+}
+
+#[tokio::test]
+async fn a_role_gives_and_denies_the_right_to_every_kafka_call() {
+    check_all(Granting::ToRoles).await;
+}
+
+#[tokio::test]
+async fn owners_and_operators_may_make_exactly_the_kafka_calls_of_their_duties() {
+    check_all(Granting::ByDuties).await;
+}
+
+async fn check_all(granting: Granting) {
     let (nodes, admin) = Nodes::start().await;
-    let mut users = Users::new(&nodes, &admin).await;
+    let mut users = Users::new(&nodes, &admin).await.granting(granting);
     let id = Uuid::from_bytes(admin.describe_topic(TOPIC).await.unwrap().id.0);
     let rows: KafkaRows = [
         of_records(id),

@@ -2,6 +2,7 @@
 //! that a test can plant a bug in them.
 
 mod audit;
+mod audit_topic;
 mod authentication;
 mod calls;
 mod certificates;
@@ -13,12 +14,16 @@ mod limits;
 mod mistakes;
 mod names_as_text;
 mod nodes;
+mod old_passwords;
 mod other_issuers;
 mod peers;
 mod registry;
 mod removed_nodes;
 mod revocation;
+mod revoked_certificates;
 mod rights;
+mod roles;
 mod rolling;
 mod rotation;
+mod signing_key;
 mod tenants;

@@ -5,23 +5,19 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kafka_protocol::messages::ApiVersionsRequest;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
-use serde_json::{Value, json};
+use serde_json::json;
 use waymark_client::{Client, ClientConfig, ErrorCode};
 use waymark_proto::tls::{client_config, connect, read_certificates, read_key_pair, read_roots};
 use waymark_proto::transport::{BoxedIo, Dial as _, TcpDial};
 
 use super::certificates::Certificates;
+use super::signing_key::{ISSUER, SigningKey};
 use crate::cluster::{Cluster, PATIENCE, Program, eventually};
 use crate::raw_clients::kafka_call_on;
 
 /// Certificates that OpenSSL has made, without their keys: a node refuses them before it needs one.
 const OF_OPENSSL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/certificates");
-const ISSUER: &str = "https://issuer.example";
 
 fn secured_node(certificates: &Certificates) -> Cluster {
     let settings = "[auth]\nmode = 'enforce'\nsuper_users = ['User:admin']\n";
@@ -83,32 +79,6 @@ async fn an_unusable_certificate_gets_cause_and_cure_and_a_listener_with_sasl_as
     assert!(cluster.fail(&format!("cert show {}", of_ca.display())).contains("marked as a CA"));
 }
 
-/// A key with which an issuer signs tokens.
-struct SigningKey(EcdsaKeyPair);
-
-impl SigningKey {
-    fn generate() -> Self {
-        let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
-        let document = EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
-        Self(EcdsaKeyPair::from_pkcs8(algorithm, document.as_ref(), &random).unwrap())
-    }
-
-    fn key_set(&self) -> String {
-        let (x, y) = self.0.public_key().as_ref()[1..].split_at(32);
-        let [x, y] = [x, y].map(|part| URL_SAFE_NO_PAD.encode(part));
-        json!({ "keys": [{ "kty": "EC", "crv": "P-256", "x": x, "y": y }] }).to_string()
-    }
-
-    /// Returns a token for the administrator, with the audience in this claim.
-    fn token(&self, claim: &str) -> String {
-        let claims = json!({ "iss": ISSUER, "sub": "admin", "exp": 1_u64 << 40, claim: "waymark" });
-        let encode = |part: Value| URL_SAFE_NO_PAD.encode(part.to_string());
-        let signed = [json!({ "alg": "ES256" }), claims].map(encode).join(".");
-        let signature = self.0.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
-        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
-    }
-}
-
 #[tokio::test]
 async fn a_token_with_a_new_key_waits_through_a_failed_read_of_the_keys_from_their_file() {
     let ours = Certificates::new();
@@ -122,6 +92,7 @@ async fn a_token_with_a_new_key_waits_through_a_failed_read_of_the_keys_from_the
     let url = format!("file://{}", keys.display()).replace(' ', "%20");
     cluster.set(1, "WAYMARK_AUTH_OIDC_JWKS_URL", url);
     let cluster = cluster.begin().await;
+    let of_admin = |audience_claim: &str| json!({ "sub": "admin", audience_claim: "waymark" });
     let log_in = async |name: &str, token: String| {
         fs::write(ours.path(name), token).unwrap();
         let security = ours.anonymous().token_file(ours.path(name));
@@ -129,8 +100,8 @@ async fn a_token_with_a_new_key_waits_through_a_failed_read_of_the_keys_from_the
         config.api_timeout = PATIENCE;
         Client::connect(config).await?.admin().list_users().await
     };
-    log_in("old", old.token("azp")).await.unwrap();
-    let refusal = log_in("without", old.token("aud")).await.unwrap_err().to_string();
+    log_in("old", old.token(of_admin("azp"))).await.unwrap();
+    let refusal = log_in("without", old.token(of_admin("aud"))).await.unwrap_err().to_string();
     assert!(
         refusal.contains("no claim azp") && refusal.contains("oidc_audience_claim"),
         "{refusal}"
@@ -139,10 +110,10 @@ async fn a_token_with_a_new_key_waits_through_a_failed_read_of_the_keys_from_the
     fs::remove_file(&keys).unwrap();
     let publish = async {
         logs(&cluster, "cannot be fetched").await;
-        log_in("old", old.token("azp")).await.unwrap();
+        log_in("old", old.token(of_admin("azp"))).await.unwrap();
         fs::write(&keys, new.key_set()).unwrap();
     };
-    tokio::join!(log_in("new", new.token("azp")), publish).0.unwrap();
-    let refusal = log_in("old", old.token("azp")).await.unwrap_err();
+    tokio::join!(log_in("new", new.token(of_admin("azp"))), publish).0.unwrap();
+    let refusal = log_in("old", old.token(of_admin("azp"))).await.unwrap_err();
     assert!(refusal.is(ErrorCode::Unauthenticated), "{refusal}");
 }

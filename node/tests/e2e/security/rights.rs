@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use waymark_client::{Acl, AclOperation, AclResource, Admin, ProducerConfig, ProducerRecord};
+use waymark_client::{
+    Acl, AclOperation, AclResource, Admin, Grant, ProducerConfig, ProducerRecord,
+};
 
 use super::calls::{GrpcCall, wire};
 use super::nodes::Nodes;
@@ -45,8 +47,9 @@ impl<C> Row<C> {
         ask: impl AsyncFn(&C, PathBuf) -> [String; 3],
         is_denial: impl Fn(&str, &str) -> bool,
     ) -> Result<(), String> {
-        for right in self.needs.split(", ").filter(|right| !right.is_empty()) {
-            let answers = ask(&self.call, users.lacking(right).await).await;
+        let (refused, allowed) = users.for_row(self.needs).await;
+        for (right, user) in refused {
+            let answers = ask(&self.call, user.clone()).await;
             // Kafka too looks at the topics of a group only at its coordinator.
             let served: Vec<_> =
                 answers.iter().filter(|it| !it.contains(NOT_COORDINATOR)).collect();
@@ -55,20 +58,49 @@ impl<C> Row<C> {
                 shown => !answer.contains(shown),
             };
             if served.is_empty() || !served.iter().all(is_refused) {
-                return Err(format!("a user without {right} got {answers:?}"));
+                return Err(format!("{user:?}, without {right}, got {answers:?}"));
             }
         }
-        for rights in self.needs.split('|') {
-            let answers = ask(&self.call, users.with_only(rights).await).await;
+        for user in allowed {
+            let answers = ask(&self.call, user.clone()).await;
             let is_denied = answers
                 .iter()
                 .any(|answer| is_denial(answer, "topic group transactional-id cluster"));
             if is_denied || !answers.iter().any(|answer| answer.contains(self.shows)) {
-                return Err(format!("a user with only {rights:?} got {answers:?}"));
+                return Err(format!("{user:?}, with its rights, got {answers:?}"));
             }
         }
         Ok(())
     }
+}
+
+/// How the users of a table get their rights.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Granting {
+    ToUsers,
+    /// Each user has a role, which all of its ACLs name.
+    ToRoles,
+    /// By the ready-made grants of an operator and of two owners.
+    ByDuties,
+}
+
+/// A user with ready-made grants, and whether it should have a right.
+type Duty = (&'static str, Vec<Grant>, fn(&str) -> bool);
+
+fn duties() -> [Duty; 3] {
+    let owning = |names: &[&str]| names.iter().map(|name| Grant::Owner(name.to_string())).collect();
+    [
+        ("operator", vec![Grant::Operator], |right| {
+            right.ends_with(" operations") || right == "describe topic"
+        }),
+        // Whoever may write any topic gets a producer id.
+        ("other owner", owning(&["zoo"]), |right| {
+            ["alter some-acls", "idempotent-write cluster"].contains(&right)
+        }),
+        ("owner", owning(&[TOPIC, GROUP, WRITER]), |right| {
+            !right.ends_with(" cluster") && !right.ends_with(" operations")
+        }),
+    ]
 }
 
 /// The users that have been made, with the folders of their certificates.
@@ -76,6 +108,7 @@ pub(super) struct Users<'a> {
     nodes: &'a Nodes,
     admin: &'a Admin,
     folders: BTreeMap<String, PathBuf>,
+    granting: Granting,
 }
 
 /// Reads a right such as "read topic", for the test's topic and group or for every name.
@@ -87,9 +120,13 @@ pub(super) fn acl(user: &str, right: &str, every_name: bool) -> Acl {
         "topic" => AclResource::Topic(name(TOPIC)),
         "group" => AclResource::Group(name(GROUP)),
         "transactional-id" => AclResource::TransactionalId(name(WRITER)),
+        "operations" => AclResource::ClusterOperations,
+        "acls" | "some-acls" => AclResource::Acls(TOPIC.to_owned()),
         _ => AclResource::Cluster,
     };
-    Acl::allow(format!("User:{user}"), AclOperation::from_str_name(&operation).unwrap(), resource)
+    let operation = AclOperation::from_str_name(&operation).unwrap();
+    let acl = Acl::allow(format!("User:{user}"), operation, resource);
+    if kind.ends_with("acls") { acl.prefixed() } else { acl }
 }
 
 impl<'a> Users<'a> {
@@ -100,11 +137,50 @@ impl<'a> Users<'a> {
         producer.send(ProducerRecord::new(TOPIC).value(RECORD)).await.unwrap().await.unwrap();
         client.atomic_writer(WRITER).await.unwrap();
         commit(&[TOPIC]).answer(nodes.channel_of(1, &nodes.certificates.admin())).await;
-        Self { nodes, admin, folders: BTreeMap::new() }
+        Self { nodes, admin, folders: BTreeMap::new(), granting: Granting::ToUsers }
     }
 
-    async fn made(&mut self, name: String, acls: Vec<Acl>) -> PathBuf {
+    pub(super) fn granting(self, granting: Granting) -> Self {
+        Self { granting, ..self }
+    }
+
+    /// Returns the users whom a call must refuse, each with a right that it lacks, and those whom
+    /// it must serve.
+    async fn for_row(
+        &mut self,
+        needs: &'static str,
+    ) -> (Vec<(&'static str, PathBuf)>, Vec<PathBuf>) {
+        let (mut refused, mut allowed) = (Vec::new(), Vec::new());
+        let rights = needs.split(", ").filter(|right| !right.is_empty());
+        if self.granting == Granting::ByDuties {
+            for (name, grants, has) in duties() {
+                let acls = grants.iter().flat_map(|grant| grant.acls(&format!("User:{name}")));
+                let user = self.made(name.to_owned(), acls.collect()).await;
+                match rights.clone().all(|right| right.split('|').any(has)) {
+                    true => allowed.push(user),
+                    false => refused.push((needs, user)),
+                }
+            }
+        } else {
+            for right in rights {
+                refused.push((right, self.lacking(right).await));
+            }
+        }
+        // Later rows rely on the effect of the call.
+        if allowed.is_empty() {
+            for rights in needs.split('|') {
+                allowed.push(self.with_only(rights).await);
+            }
+        }
+        (refused, allowed)
+    }
+
+    async fn made(&mut self, name: String, mut acls: Vec<Acl>) -> PathBuf {
         if !self.folders.contains_key(&name) && !acls.is_empty() {
+            if self.granting == Granting::ToRoles {
+                acls.iter_mut().for_each(|acl| acl.principal = format!("Role:{name}"));
+                self.admin.give_role(&name, [&name]).await.unwrap();
+            }
             assert_eq!(self.admin.add_acls(acls).await.unwrap().unconfirmed_nodes, [0; 0]);
         }
         self.folders
@@ -127,8 +203,11 @@ impl<'a> Users<'a> {
         let name = format!("all but {right}");
         let allowed = ["all topic", "all group", "all transactional-id", "all cluster"]
             .map(|it| acl(&name, it, true));
-        let denied = right.split('|').map(|it| acl(&name, it, true));
-        let denied = denied.map(|it| Acl::deny(it.principal, it.operation, it.resource));
+        let denied = right.split('|').map(|right| {
+            let mut denial = acl(&name, right, true);
+            denial.denies = true;
+            denial
+        });
         let acls = denied.chain(allowed).collect();
         self.made(name, acls).await
     }

@@ -151,6 +151,10 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
         ],
     ),
     (
+        "waymark_node_broker::tenants",
+        &[expected("a tenant is full", ALWAYS, "a tenant writes up to its limit")],
+    ),
+    (
         "waymark_node_broker::groups::refusals",
         &[expected("a commit was refused", ALWAYS, "clients commit what they should not")],
     ),

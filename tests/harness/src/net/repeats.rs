@@ -16,11 +16,14 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 53] = [
+const HARMLESS: &[&str] = &[
     "AccessService/ListUsers",
     "AccessService/ListAcls",
+    "AuditService/DescribeAudit",
+    "AccessService/ListRoles",
     "AccessService/TestAcls",
     "AccessService/ListQuotas",
+    "LimitService/ListLimits",
     "AccessService/ListHistory",
     "BucketService/DescribeTiers",
     "BucketService/CheckBucket",
@@ -339,11 +342,15 @@ mod tests {
     }
 
     /// Calls that must not be repeated on a client's behalf, and why.
-    const NEVER: [(&str, &str); 31] = [
+    const NEVER: &[(&str, &str)] = &[
         ("AccessService/AlterAcls", "the second may undo a later change"),
+        ("AccessService/AlterRole", "the second may undo a later change"),
         ("AccessService/DeleteUser", "the second finds no user, or another one"),
         ("AccessService/SetPassword", "the second may undo a later change"),
         ("AccessService/SetQuota", "the second may undo a later change"),
+        ("LimitService/SetLimit", "the second may undo a later change"),
+        ("AuditService/DisableAudit", "the second may undo a later change"),
+        ("AuditService/EnableAudit", "the second may undo a later change"),
         ("BackupService/ReadShard", "it is a stream, and its client begins another"),
         ("BucketService/ClaimBucket", "the second may undo a later claim of another cluster"),
         ("ClusterService/WatchMetadata", "it is a stream that says everything anew"),

@@ -1,6 +1,7 @@
 //! Scenarios of a run: steps in a fixed order, or faults one after the other. Each is a constant
 //! beside its steps ([`declaration`]), and [`profile`] lists them.
 
+mod audit;
 mod compaction;
 pub mod declaration;
 pub(crate) mod disk_full;
@@ -19,6 +20,7 @@ mod late_commits;
 pub(crate) mod late_retries;
 pub(crate) mod lost_writes;
 mod mirror;
+mod old_password;
 pub mod profile;
 mod queues;
 mod rare_fields;
@@ -28,6 +30,7 @@ pub(crate) mod schemas;
 mod stale_catalog;
 mod storm;
 mod storm_workloads;
+mod tenant_limits;
 mod tiering;
 pub(crate) mod topic_churn;
 mod transactions;

@@ -26,8 +26,9 @@ use crate::workload::{Pace, SETTLE};
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "revocation",
     description: "Nodes enforce ACLs, and a user with a password asks each of them for a topic all \
-        the time. Its right or its password is revoked during a fault, and then all nodes lose \
-        power. No node may show the topic once it has confirmed the revocation, or has restarted.",
+        the time. Its right, its password or its role is revoked during a fault, and then all \
+        nodes lose power. No node may show the topic once it has confirmed the revocation, or has \
+        restarted.",
     fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::DiskFails, FaultKind::DiskSlow],
     pace: Pace::STEADY,
     prepare: |cluster, _| cluster.with_acls(),
@@ -44,6 +45,7 @@ enum Revocation {
     RemovedAcl,
     DenyingAcl,
     RemovedUser,
+    RemovedRole,
 }
 
 /// The progress shared by the driver, the administrator and the user.
@@ -60,7 +62,12 @@ struct RevocationProgress {
 type SharedProgress = Arc<Mutex<RevocationProgress>>;
 
 fn run(sim: &mut SimRun) -> Result<(), Broken> {
-    let all = [Revocation::RemovedAcl, Revocation::DenyingAcl, Revocation::RemovedUser];
+    let all = [
+        Revocation::RemovedAcl,
+        Revocation::DenyingAcl,
+        Revocation::RemovedUser,
+        Revocation::RemovedRole,
+    ];
     all.into_iter().try_for_each(|revocation| round(sim, revocation))
 }
 
@@ -119,7 +126,13 @@ async fn grant(caller: &mut FieldCaller, revocation: Revocation) -> Result<Strin
             caller
                 .send(&v1::SetPasswordRequest { name: name.clone(), password, must_exist: None })
                 .await?;
-            caller.send(&v1::AlterAclsRequest { add: acl(&name, false), remove: Vec::new() }).await
+            let mut add = acl(&name, false);
+            if let Revocation::RemovedRole = revocation {
+                add[0].principal = format!("Role:{name}");
+                let (role, add) = (name.clone(), vec![name.clone()]);
+                caller.send(&v1::AlterRoleRequest { role, add, remove: Vec::new() }).await?;
+            }
+            caller.send(&v1::AlterAclsRequest { add, remove: Vec::new() }).await
         }
         .await;
         match granted {
@@ -141,6 +154,10 @@ async fn revoke(mut caller: FieldCaller, user: &str, revocation: Revocation) -> 
             }
             Revocation::DenyingAcl => {
                 caller.ask(&v1::AlterAclsRequest { add: acl(user, true), remove: Vec::new() }).await
+            }
+            Revocation::RemovedRole => {
+                let (role, remove) = (user.to_owned(), vec![user.to_owned()]);
+                caller.ask(&v1::AlterRoleRequest { role, add: Vec::new(), remove }).await
             }
             Revocation::RemovedUser => {
                 caller.ask(&v1::DeleteUserRequest { name: user.to_owned() }).await

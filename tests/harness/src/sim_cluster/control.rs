@@ -180,6 +180,10 @@ impl SimCluster {
         self.leader_of(TOPIC, partition)
     }
 
+    pub(crate) fn catalog_leader(&self) -> Option<u32> {
+        self.latest(|machine| machine.leads(|state| state.catalog().is_some()))
+    }
+
     /// Like [`Self::leader`], for any topic.
     pub(crate) fn leader_of(&self, topic: &str, partition: u32) -> Option<u32> {
         let topic = self.machines.iter().find_map(|machine| machine.topic(topic))?;

@@ -67,6 +67,19 @@ impl QueueNode {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_full_tenant_still_gets_its_letters() {
+    let node = QueueNode::start(&[]).await;
+    node.want_letters("1000").await;
+    node.0.limit_bytes("failed", 1).await;
+    for letters in [1, 2] {
+        node.produce("a").await;
+        node.reject_all().await;
+        assert_eq!(node.letters().await.len(), letters);
+        assert!(node.0.broker.core.full_tenants_note().is_some());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn letters_fit_their_topic_and_say_why_they_have_no_copy() {
     let node = QueueNode::start(&[]).await;
     node.want_letters("1000").await;

@@ -76,7 +76,7 @@ impl QueueNode {
             speaks: ClientProtocol::Grpc,
             actor: Actor::default(),
         };
-        node.shares().heartbeat(heartbeat, deadline()).await.unwrap();
+        node.shares().heartbeat(heartbeat, [].into(), deadline()).await.unwrap();
         node
     }
 

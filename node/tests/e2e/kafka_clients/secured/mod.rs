@@ -2,6 +2,7 @@
 
 pub(crate) mod cluster;
 mod members;
+mod old_passwords;
 mod passwords;
 mod prometheus;
 mod quotas;

@@ -71,6 +71,21 @@ impl Scripts {
         ConsumerProcess::start("bob", produce, &Read::default()).logs("code=_AUTHENTICATION").await;
     }
 
+    fn roles_and_duties_are_listed(&self) {
+        let acls = |words: &str| self.run("AclCommand", words);
+        acls("--add --allow-principal Role:readers --operation read --topic orders");
+        self.cluster.run("acl allow Role:pay --as owner --prefix pay-");
+        self.cluster.run("acl allow olga --as operator");
+        let listed = acls("--list");
+        for line in [
+            "principal=Role:readers, host=*, operation=READ",
+            "resourceType=CLUSTER, name=acls:pay-, patternType=PREFIXED",
+            "resourceType=CLUSTER, name=operations, patternType=LITERAL",
+        ] {
+            assert!(listed.contains(line), "{line}: {listed}");
+        }
+    }
+
     fn quotas_are_stored(&self) {
         let rates = "consumer_byte_rate=2000000.0, producer_byte_rate=1000000.0";
         for entity in ["--user bob", "--user-defaults", "--client app", "--client-defaults"] {
@@ -98,4 +113,5 @@ async fn kafkas_scripts_manage_passwords_acls_and_quotas() {
     let Some(scripts) = Scripts::start().await else { return };
     scripts.passwords_and_acls_work().await;
     scripts.quotas_are_stored();
+    scripts.roles_and_duties_are_listed();
 }

@@ -28,7 +28,30 @@ pub(super) async fn grant_and_revoke(caller: &mut FieldCaller, name: &str) -> Ch
     caller.send(&v1!(AlterAclsRequest { add: [allow, deny.clone()] })).await?;
     same(&caller.ask::<v1::TestAclsResponse>(&test).await?.allowed, &false, "a denial lost")?;
     caller.send(&v1!(AlterAclsRequest { remove: [deny] })).await?;
-    same(&caller.ask::<v1::TestAclsResponse>(&test).await?.allowed, &true, "a denial stayed")
+    same(&caller.ask::<v1::TestAclsResponse>(&test).await?.allowed, &true, "a denial stayed")?;
+    deny_through_a_role(caller, name, &test).await
+}
+
+/// `test` asks about a right that the user has.
+async fn deny_through_a_role(
+    caller: &mut FieldCaller,
+    name: &str,
+    test: &v1::TestAclsRequest,
+) -> Checked {
+    let (principal, read, topic) =
+        (format!("Role:{name}"), AclOperation::Read, AclResourceType::Topic);
+    let deny = v1!(Acl {
+        principal: &principal,
+        deny: true,
+        operation: read,
+        resource_type: topic,
+        name: name
+    });
+    caller.send(&v1!(AlterAclsRequest { add: [deny] })).await?;
+    caller.send(&v1!(AlterRoleRequest { role: name, add: [name.to_owned()] })).await?;
+    same(&caller.ask::<v1::TestAclsResponse>(test).await?.allowed, &false, "a role is not given")?;
+    caller.send(&v1!(AlterRoleRequest { role: name, remove: [name.to_owned()] })).await?;
+    same(&caller.ask::<v1::TestAclsResponse>(test).await?.allowed, &true, "a role stayed")
 }
 
 pub(super) async fn limit(caller: &mut FieldCaller, name: &str) -> Checked {
@@ -39,5 +62,20 @@ pub(super) async fn limit(caller: &mut FieldCaller, name: &str) -> Checked {
     } };
     caller.send(&v1!(SetQuotaRequest { quota: quota.clone() })).await?;
     let all: v1::ListQuotasResponse = caller.ask(&v1::ListQuotasRequest {}).await?;
-    same(&all.quotas.contains(&quota), &true, "a quota is not stored")
+    same(&all.quotas.contains(&quota), &true, "a quota is not stored")?;
+
+    let prefix = format!("{name}-limited");
+    let set = |partitions: i64, bytes: i64| {
+        v1!(SetLimitRequest {
+            prefix: &prefix,
+            max_partitions: partitions,
+            max_stored_bytes: bytes
+        })
+    };
+    caller.send(&set(producer, consumer)).await?;
+    let all: v1::ListLimitsResponse = caller.ask(&v1::ListLimitsRequest {}).await?;
+    let own = all.tenants.iter().find(|tenant| tenant.prefix == prefix);
+    let stored = own.and_then(|tenant| tenant.max_partitions.zip(tenant.max_stored_bytes));
+    same(&stored, &Some((producer, consumer)), "a limit is not stored")?;
+    caller.send(&set(0, 0)).await
 }

@@ -34,6 +34,7 @@ mod metrics;
 mod mirror;
 mod nodes;
 mod records;
+mod rotation;
 mod schemas;
 mod shares;
 mod topics;
@@ -116,5 +117,7 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     metrics::history(caller).await?;
     access::grant_and_revoke(caller, name).await?;
     access::limit(caller, name).await?;
+    rotation::keep_and_end(caller, name).await?;
+    rotation::revoke_and_unrevoke(caller, name).await?;
     topics::delete(caller, &topic).await
 }

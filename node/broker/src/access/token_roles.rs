@@ -1,0 +1,87 @@
+//! Reads the roles in a token's claim. It never drops one that an ACL could name, because that ACL
+//! may be a denial.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+use waymark_node_base::mutants;
+use waymark_node_state::access::{MAX_ROLES, ROLE};
+
+use super::caller::{TokenRoles, is_user_name};
+
+/// The most bytes of all roles together, which travel in a header of each forwarded call.
+const MOST_BYTES: usize = 6_000;
+
+/// Returns the roles that `claim` names, or why the token is refused.
+pub(super) fn token_roles(claims: &Value, claim: &str) -> Result<TokenRoles, String> {
+    if claim.is_empty() {
+        return Ok(TokenRoles::default());
+    }
+    let cure = "let the issuer put only the groups of this application into it";
+    // Above some hundred groups, an issuer may send an address in their place.
+    if !claims["_claim_names"][claim].is_null() {
+        return Err(format!("its claim {claim} only says where its groups are: {cure}"));
+    }
+    // The name of a claim may be a URL, with dots.
+    let nested = || claim.split('.').fold(claims, |outer, name| &outer[name]);
+    let names = match claims.get(claim).unwrap_or_else(nested) {
+        Value::Null => &[][..],
+        Value::Array(names) if names.iter().all(Value::is_string) => names,
+        name @ Value::String(_) => std::slice::from_ref(name),
+        _ => {
+            return Err(format!(
+                "its claim {claim} is no text and no list of texts: see auth.oidc_roles_claim"
+            ));
+        }
+    };
+    let names = names.iter().filter_map(Value::as_str).filter(|name| is_user_name(name));
+    let roles: BTreeSet<String> = names.map(|name| format!("{ROLE}{name}")).collect();
+    let (count, bytes) = (roles.len(), roles.iter().map(String::len).sum::<usize>());
+    if (count > MAX_ROLES || bytes > MOST_BYTES) && !mutants::planted!("many-roles-cut") {
+        return Err(format!(
+            "its claim {claim} has {count} roles in {bytes} bytes, and the most are {MAX_ROLES} in \
+             {MOST_BYTES}: {cure}"
+        ));
+    }
+    Ok(roles.into_iter().take(MAX_ROLES).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_claim_gives_roles_in_the_forms_that_issuers_use() {
+        let claims = json!({
+            "groups": ["b", "<img src=x>", "b", "*", "a\nb"], "role": "a b",
+            "realm_access": { "roles": ["c"] }, "https://example.com/roles": ["d"],
+        });
+        for (claim, roles) in [
+            ("groups", &["Role:<img src=x>", "Role:b"][..]),
+            ("role", &["Role:a b"]),
+            ("realm_access.roles", &["Role:c"]),
+            ("https://example.com/roles", &["Role:d"]),
+            ("role.missing", &[]),
+            ("", &[]),
+        ] {
+            assert_eq!(*token_roles(&claims, claim).unwrap(), *roles, "{claim}");
+        }
+    }
+
+    #[test]
+    fn a_token_whose_roles_cannot_all_be_known_is_refused_with_the_cause() {
+        let thousand =
+            json!({ "groups": Vec::from_iter((0..1_000).map(|number| format!("g{number}"))) });
+        for (claims, cause) in [
+            (&thousand, "has 1000 roles"),
+            (&json!({ "groups": [{ "name": "a" }] }), "no list of texts"),
+            (&json!({ "_claim_names": { "groups": "src1" } }), "only says where"),
+        ] {
+            assert!(token_roles(claims, "groups").unwrap_err().contains(cause), "{cause}");
+        }
+        let _bug = mutants::plant("many-roles-cut");
+        token_roles(&thousand, "groups").unwrap();
+    }
+}
