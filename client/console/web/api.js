@@ -66,6 +66,8 @@ async function request(route, init) {
   if (response?.ok) return response;
   const failure = (await response?.json().catch(() => null)) ?? silence;
   if (response?.status === 401 && site.info.logged_in) {
+    // Else the cookies could renew a login that the page shows as ended.
+    if (site.info.sign_on && navigator.locks) sendInTurn('logout');
     updateSite({ info: { ...site.info, logged_in: false, cause: site.info.sign_on ? failure : null }, dialog: null });
   }
   throw new ApiError(response?.status ?? 0, failure);

@@ -101,17 +101,17 @@ impl OidcProvider {
         let (url, id) = (self.endpoint(endpoint)?, self.settings.client_id.as_str());
         let secret = self.settings.secret().await?;
         let secret = secret.as_ref().map(|secret| secret.expose());
-        form.extend(fields(&[("client_id", id)]));
         let mut authorization = None;
         match secret {
             Some(secret) if self.wants_secret_in_form() => {
-                form.extend(fields(&[("client_secret", secret)]));
+                form.extend(fields(&[("client_id", id), ("client_secret", secret)]));
             }
+            // Some providers refuse a client that names itself in the form too.
             Some(secret) => {
                 let pair = encoded(&fields(&[(id, secret)])).replacen('=', ":", 1);
                 authorization = Some(format!("Basic {}", STANDARD.encode(pair)).into());
             }
-            None => {}
+            None => form.extend(fields(&[("client_id", id)])),
         }
         let posted = PostedForm { body: encoded(&form), authorization };
         let (status, answer) = send(url, Some(posted), self.settings.ca_file.as_deref()).await?;

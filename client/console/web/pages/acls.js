@@ -127,9 +127,8 @@ export const ModeBanner = ({ mode }) => (mode && mode !== 'enforce'
 /** All ACLs, or those that cover a topic. @param {{ topic?: string }} props */
 export function AclTable({ topic }) {
   const [polled, refusalOf] = [useTable('acl/list', { topic }), useRefusal('cluster')];
-  // Only an owner gets a list without the right to describe the cluster, and may change all of it.
-  const isOwner = polled.data && refusalOf('describe') && !site.info.read_only;
-  const refusal = isOwner ? null : refusalOf('alter');
+  // The owner of a prefix changes ACLs without a right to the cluster, so the cluster decides each change.
+  const refusal = polled.data && !site.info.read_only ? null : refusalOf('alter');
   /** @type {import('../components/table.js').Column<Acl>[]} */
   const columns = [
     { label: 'Resource', cell: resourceText },

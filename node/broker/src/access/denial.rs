@@ -99,6 +99,7 @@ fn cure_of_missing_right(login: &Login, operation: Operation, resource: Resource
         return "no ACL gives this right, and no short command can quote this name".to_owned();
     }
     let others = match (operation, kind) {
+        _ if resource == Resource::OPERATIONS => " (until an upgrade is finished, with --cluster)",
         (Operation::Describe, ResourceType::Topic) => " (read and write include describe)",
         (Operation::Describe, ResourceType::Group) => " (read includes describe)",
         _ => "",
