@@ -101,6 +101,10 @@ impl TopicAdmin for Guard {
         if !self.is_exempt && self.acls_allow(Create, Resource::CLUSTER) != Ok(true) {
             self.check(Create, Resource::topic(&topic.name))?;
         }
+        if topic.id.is_some_and(super::is_audit_topic_id) {
+            let why = "only the audit topic has such an id: choose another, or none";
+            return Err(Failure::new(FailureCode::InvalidArgument, why));
+        }
         let what = format!("create topic {}", topic.name);
         self.logging_unless_dry(&what, change, self.recording(&what).create_topic(topic, change))
             .await

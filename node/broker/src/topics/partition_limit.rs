@@ -2,6 +2,7 @@
 //! clients that ask for a topic again and again. The catalog checks again, and decides.
 
 use tokio::time::Instant;
+use waymark_node_state::access::is_audit_topic_id;
 use waymark_node_state::{Catalog, Refusal};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicId;
@@ -23,7 +24,7 @@ pub(super) fn check_new(
     name: &str,
     partitions: i32,
 ) -> Result<(), Failure> {
-    if catalog.topic(id).is_some() || catalog.topic_named(name).is_some() {
+    if is_audit_topic_id(id) || catalog.topic(id).is_some() || catalog.topic_named(name).is_some() {
         return Ok(());
     }
     let fits = catalog.check_partition_limit(name, partitions.try_into().unwrap_or(0));

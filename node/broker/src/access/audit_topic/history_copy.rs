@@ -98,8 +98,14 @@ impl AuditWriter {
         let batch = HistoryBatch { offset: end, from, to };
         let fix = AuditTopicChange::FixBatch { topic: topic.id, after, batch };
         let (command, deadline) = (CatalogCommand::AuditTopic(fix), Instant::now() + PROPOSAL_TIME);
-        Box::pin(self.0.change_catalog(command, FailureCode::InvalidArgument, deadline)).await?;
-        Ok(step)
+        let fixing = self.0.change_catalog(command, FailureCode::InvalidArgument, deadline);
+        // A repeat would not find this step's gap again.
+        let may_be_fixed = |failure: &Failure| failure.code == FailureCode::OutcomeUnknown;
+        match Box::pin(fixing).await {
+            Err(failure) if step.truncated_records > 0 && may_be_fixed(&failure) => Ok(step),
+            Err(failure) if step.written == 0 => Err(failure),
+            _ => Ok(step),
+        }
     }
 
     /// Appends records if the partition ends at `offset`. Returns the partition's end.

@@ -16,6 +16,7 @@ use waymark_proto::ids::TopicId;
 use super::json::JsonFields;
 use super::queue::{AuditEvent, EventClass, EventQueue};
 use crate::access::Caller;
+use crate::access::change_text::cut_for_history;
 
 /// The most uses, and the most connections, that are remembered. Beyond that, all are forgotten,
 /// which repeats records and omits none.
@@ -77,6 +78,8 @@ impl Recorder {
     }
 
     pub(in crate::access) fn change(&self, caller: &Caller, change: &str, outcome: &str) {
+        // The topic would refuse a batch with a huge name, and all later events would wait for it.
+        let change = cut_for_history(change);
         let fields = JsonFields::of_type("change").with_caller(caller);
         self.push(EventClass::Change, fields.with("change", change).with("outcome", outcome));
     }
