@@ -28,7 +28,7 @@ const RUN: [(&str, usize); 4] =
 
 /// The first lines of the blocks that are not run, and the commands in the text that are not, each
 /// with the reason.
-const NOT_RUN: [(&str, &str); 13] = [
+const NOT_RUN: [(&str, &str); 14] = [
     (
         "kubectl get pods --selector app.kubernetes.io/instance=waymark --output wide",
         "it needs Kubernetes; deploy/checks lists the racks",
@@ -55,17 +55,19 @@ const NOT_RUN: [(&str, &str); 13] = [
     ),
     ("waymark node", "the table of exit codes only names it; every cluster here runs it"),
     ("waymark recover", "the text only names it; the blocks on lost disks run it"),
+    ("waymark audit show --type gap", "it needs the audit topic; the tests of that run it"),
     ("waymark group redrive GROUP", "it needs dead letters; the tests of queues run it"),
     ("waymark consume TOPIC --share GROUP", "it never ends; the tests of queues run it"),
 ];
 
 /// The commands in the text that are run: those that only call the test's cluster.
-const RUN_IN_TEXT: [&str; 7] = [
+const RUN_IN_TEXT: [&str; 8] = [
     "waymark cluster ",
     "waymark group ",
     "waymark mirror ",
     "waymark offsets ",
     "waymark probe ",
+    "waymark quota ",
     "waymark topic ",
     "waymark transaction ",
 ];

@@ -143,6 +143,11 @@ pub(super) const ALL: &[&str] = &[
     "waymark acl test billing write --topic orders",
     "waymark quota set --user billing --producer-byte-rate 10MiB",
     "waymark quota list",
+    "waymark quota set --prefix payments- --partitions 200 --stored-bytes 500GiB",
+    "waymark audit enable",
+    "waymark audit disable",
+    "waymark audit status",
+    "waymark audit show --type refusal --since 1h",
 ];
 
 /// Returns what follows the program's name in an example.

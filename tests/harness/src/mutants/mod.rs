@@ -190,7 +190,7 @@ mod tests {
         let all: BTreeSet<&str> = TABLE.iter().map(|mutant| mutant.against).collect();
         assert_eq!(
             Vec::from_iter(all),
-            ["G1", "G10", "G11", "G12", "G2", "G3", "G4", "G5", "G6", "G7", "G8", "G9", "T4"]
+            ["G1", "G10", "G11", "G12", "G2", "G3", "G4", "G5", "G6", "G7", "G8", "G9", "T4", "T9"]
         );
     }
 
