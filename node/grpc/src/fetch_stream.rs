@@ -65,6 +65,7 @@ async fn serve(
         Ok(given) => given,
         Err(failure) => return refuse(&out, failure).await,
     };
+    let mut access_changes = guard.access_changes();
     let mut session = FetchSession::new(guard, limits, asked, &first.rack, out);
     session.control(first).await?;
     let (mut open, mut reported) = (true, false);
@@ -86,6 +87,7 @@ async fn serve(
             Some(woken) = session.waiting.next(), if !session.waiting.is_empty() => {
                 session.wake(woken.ok());
             }
+            _ = access_changes.next() => session.wake_all(),
             () = session.guard.until_paid(Rate::Consume), if session.cursors.has_turn() => {
                 session.frame().await?;
             }
@@ -201,6 +203,13 @@ impl FetchSession {
         let Some(cursor) = cursor else { return };
         self.handles.remove(&cursor);
         self.cursors.wake(cursor);
+    }
+
+    fn wake_all(&mut self) {
+        for (cursor, handle) in std::mem::take(&mut self.handles) {
+            handle.abort();
+            self.cursors.wake(cursor);
+        }
     }
 
     /// Reads cursors in turn until the frame is full, the credit is used up or all cursors have

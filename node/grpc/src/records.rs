@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::StreamExt as _;
 use futures::future::join_all;
 use prost::Message as _;
 use tokio::time::{Instant, timeout_at};
@@ -302,6 +303,7 @@ impl Api {
     ) {
         let page = Page { records: RECORDS, bytes: BYTES };
         let mut next = first.next_offset.unwrap_or(0);
+        let mut access_changes = self.guard.access_changes();
         if !out.send(first, out.lease()).await {
             return;
         }
@@ -312,8 +314,10 @@ impl Api {
                 self.read_until(out.account(), &topic, at, next, page, until).await
             };
             let answer = tokio::select! {
-                answer = read => answer,
+                biased;
                 () = out.closed() => return,
+                answer = read => answer,
+                _ = access_changes.next() => continue,
             };
             let answer = match answer {
                 Ok(answer) => answer,

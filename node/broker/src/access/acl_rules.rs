@@ -51,7 +51,8 @@ fn check_part_of_cluster(acl: &Acl) -> Result<(), Failure> {
     }
     require(
         acl.name == OPERATIONS_NAME && !acl.is_prefixed,
-        "the cluster's name is kafka-cluster; its parts are operations and the prefixed acls:PREFIX",
+        "the cluster's name is kafka-cluster; its parts are operations and the prefixed \
+         acls:PREFIX, which a command writes as --acls 'PREFIX*'",
     )?;
     let is_needed = matches!(acl.operation, Operation::Describe | Operation::Alter);
     require(is_needed, "the cluster's operations are only described and altered")

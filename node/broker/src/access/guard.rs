@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use futures::stream::{self, BoxStream, StreamExt as _};
 use waymark_node_base::mutants;
 use waymark_node_config::AuthMode;
-use waymark_node_state::access::{AuditRecord, Operation, Resource};
+use waymark_node_state::access::{AccessState, AuditRecord, Operation, Resource};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicId;
 
@@ -48,6 +49,26 @@ impl Guard {
         let (settings, login) = (self.control.settings(), &self.caller.login);
         let is_limited = !login.is_anonymous() && !is_super_user(settings, &login.principal);
         is_limited.then_some(settings.connections_per_principal as usize)
+    }
+
+    /// Yields after each change from now on that may have taken a right from the caller, so that a
+    /// read which waits for records is checked again.
+    #[must_use]
+    pub fn access_changes(&self) -> BoxStream<'static, ()> {
+        if !self.is_enforced() || mutants::planted!("waiting-read-keeps-rights") {
+            return stream::pending().boxed();
+        }
+        let (control, changes) = (Arc::clone(&self.control), self.parts().store.changes());
+        let version = move || control.read_local(AccessState::version).ok();
+        let mut seen = version();
+        let catalogs = stream::unfold(changes, async |mut changes| {
+            changes.changed().await.ok().map(|()| ((), changes))
+        });
+        let is_new = move |(): &()| {
+            let now = version();
+            std::future::ready(std::mem::replace(&mut seen, now) != now)
+        };
+        catalogs.filter(is_new).chain(stream::pending()).boxed()
     }
 
     pub(super) fn parts(&self) -> &AccessParts {

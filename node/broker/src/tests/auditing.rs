@@ -201,19 +201,6 @@ async fn each_principals_first_read_and_write_in_an_hour_is_recorded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_with_a_huge_name_holds_up_no_later_event() {
-    let node = AuditedNode::start().await;
-    let admin = node.admin();
-    for group in ["g".repeat(1_100_000), "later".to_owned()] {
-        // The caller goes away, so the outcome is unknown.
-        let deletion = admin.delete(&group, admin.caller().actor(""), deadline());
-        assert!(futures::FutureExt::now_or_never(deletion).is_none());
-    }
-    let changes = node.shown(EVENTS, &["change"]).await;
-    assert_eq!(changes.last().map(String::as_str), Some("delete group \"later\""));
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_failed_login_names_the_browser_and_no_unknown_user() {
     let node = AuditedNode::start().await;
     let check = node.access.check_password("a typed password", "wrong".into(), None);

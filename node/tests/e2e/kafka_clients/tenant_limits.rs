@@ -151,6 +151,13 @@ async fn burst(program: &mut Steps, client: &str, records: i64) -> i64 {
     outcomes.iter().map(|outcome| i64::from(outcome != "failed")).sum()
 }
 
+async fn fail_a_transaction(program: &mut Steps) {
+    order(program, "job", "begin").await;
+    // A later send of a failed transaction would throw, so there is a single one.
+    assert_eq!(burst(program, "job", 1).await, 0, "{}", program.package);
+    order(program, "job", "abort").await;
+}
+
 /// Refuses the producers at their first batch, and then in the middle of their sequence.
 async fn producers_go_on(cluster: &Cluster, client: &Client, mut program: Steps) {
     order(&mut program, "plain", "produce").await;
@@ -160,10 +167,7 @@ async fn producers_go_on(cluster: &Cluster, client: &Client, mut program: Steps)
         until_full(cluster).await;
         let before = end(client).await;
         assert_eq!(burst(&mut program, "plain", BURST).await, 0, "{}", program.package);
-        order(&mut program, "job", "begin").await;
-        // A later send of a failed transaction would throw, so there is a single one.
-        assert_eq!(burst(&mut program, "job", 1).await, 0, "{}", program.package);
-        order(&mut program, "job", "abort").await;
+        fail_a_transaction(&mut program).await;
         assert_eq!(end(client).await, before);
 
         cluster.run("quota set --prefix team- --stored-bytes 1GiB");
@@ -171,9 +175,7 @@ async fn producers_go_on(cluster: &Cluster, client: &Client, mut program: Steps)
         assert_eq!(end(client).await, before + BURST);
         if program.package == LIBRDKAFKA.package {
             // It skips the refused sequences, and takes a new epoch only once it has met that gap.
-            order(&mut program, "job", "begin").await;
-            assert_eq!(burst(&mut program, "job", 1).await, 0);
-            order(&mut program, "job", "abort").await;
+            fail_a_transaction(&mut program).await;
         }
         order(&mut program, "job", "begin").await;
         assert_eq!(burst(&mut program, "job", BURST).await, BURST, "{}", program.package);

@@ -15,7 +15,7 @@ use waymark_node::mutants;
 
 use super::calls::{GrpcCall, wire};
 use super::nodes::{ALL, Nodes, Port};
-use super::rights::{GROUP, Users, commit, named};
+use super::rights::{GROUP, RECORD, Users, commit, named};
 use super::signing_key::{ISSUER, SigningKey};
 use crate::cluster::{PATIENCE, TOPIC};
 
@@ -35,23 +35,37 @@ async fn a_role_that_is_taken_away_ends_an_open_read() {
     let ann = nodes.certificates.user("ann");
     Users::new(&nodes, &admin).await;
     admin.add_acls(reading("Role:readers")).await.unwrap();
-    let ended_within = async |patience| {
+    let described = admin.describe_topic(TOPIC).await.unwrap();
+    let position = wire!(FetchPosition, topic_id: described.id.0.to_vec().into(), partition: Some(0), offset: Some(0));
+    let add = vec![wire!(CursorAdd, cursor: 1, position: Some(position))];
+    let fetch = wire!(FetchControl, add: add, credit_bytes: 1 << 20, control_seq: 1);
+    let tail = wire!(TailRequest, topic: named(TOPIC), partition: Some(0), offset: Some(0));
+    let reads = [
+        GrpcCall::new("RecordService/Tail", &tail),
+        GrpcCall::new("FetchService/FetchStream", &fetch),
+    ];
+    // Every node serves a tail, and only the leader a fetch.
+    let denied_within = async |patience| {
         admin.give_role("readers", ["ann"]).await.unwrap();
-        let tail = wire!(TailRequest, topic: named(TOPIC), partition: Some(0), offset: Some(0));
-        let tail = GrpcCall::new("RecordService/Tail", &tail);
-        let mut tails = join_all(ALL.map(|node| tail.begin(nodes.channel_of(node, &ann)))).await;
-        for tail in &mut tails {
-            tail.as_mut().unwrap().next().await.unwrap().unwrap();
+        let each =
+            reads.iter().flat_map(|read| ALL.map(|node| read.begin(nodes.channel_of(node, &ann))));
+        let mut open = Vec::new();
+        for stream in join_all(each).await {
+            let mut texts = stream.unwrap().map(|answer| format!("{answer:?}"));
+            if texts.next().await.unwrap().contains(RECORD) {
+                open.push(texts.any(async |text| text.contains("may not read")));
+            }
         }
         admin.take_role("readers", ["ann"]).await.unwrap();
-        let ends = tails
-            .into_iter()
-            .map(async |tail| timeout(patience, tail.unwrap().count()).await.is_ok());
-        join_all(ends).await
+        join_all(open.into_iter().map(async |denial| timeout(patience, denial).await == Ok(true)))
+            .await
     };
-    assert_eq!(ended_within(PATIENCE).await, [true; 3]);
-    let _bug = mutants::plant("taken-role-stays");
-    assert_eq!(ended_within(A_WHILE).await, [false; 3]);
+    // A tail that waits in vain reads again after a minute.
+    assert_eq!(denied_within(PATIENCE / 2).await, [true; 4]);
+    for bug in ["waiting-read-keeps-rights", "taken-role-stays"] {
+        let _bug = mutants::plant(bug);
+        assert_eq!(denied_within(A_WHILE).await, [false; 4], "{bug}");
+    }
 }
 
 #[tokio::test]

@@ -170,3 +170,17 @@ impl Recorder {
         });
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::writer::BATCH_BYTES;
+    use super::*;
+
+    #[test]
+    fn a_change_with_a_huge_name_fits_a_batch() {
+        let recorder = Recorder::default();
+        recorder.change(&Caller::default(), &"\u{1}".repeat(1_100_000), "unknown");
+        let events = recorder.queue.lock().take(BATCH_BYTES, Instant::now());
+        assert!(matches!(&*events, [event] if event.fields.bytes() < BATCH_BYTES));
+    }
+}
