@@ -1,0 +1,205 @@
+"""Runs clusters of three nodes of Waymark or Kafka on loopback, and the load driver against them."""
+
+import json
+import os
+import shutil
+import subprocess
+import time
+from abc import ABC, abstractmethod
+from pathlib import Path
+
+from . import tools
+from .processes import HOST, PATIENCE, Command, Failure, Process, kill, resident_mb, run, spawn, wait_until
+
+Figures = dict[str, float]
+
+NODES = (1, 2, 3)
+# A node listens at the first port of the run, plus one of these, plus its id.
+CLIENT, PEER, WAYMARK_KAFKA, METRICS, BROKER, CONTROLLER = range(0, 60, 10)
+WAYMARK_LISTENERS = (CLIENT, PEER, WAYMARK_KAFKA, METRICS)
+KAFKA_LISTENERS = (BROKER, CONTROLLER)
+
+KAFKA_SETTINGS = """
+process.roles=broker,controller
+controller.listener.names=CONTROLLER
+inter.broker.listener.name=PLAINTEXT
+listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
+default.replication.factor=3
+min.insync.replicas=2
+offsets.topic.replication.factor=3
+transaction.state.log.replication.factor=3
+transaction.state.log.min.isr=2
+group.initial.rebalance.delay.ms=0
+# By default, the files of a deleted topic would go a minute later, during another measurement.
+log.segment.delete.delay.ms=200
+log.initial.task.delay.ms=0
+"""
+
+
+def settle() -> None:
+    """Lets the disk finish what has been written or freed, so that the next measurement does not pay for it."""
+    for _ in range(5):
+        began = time.monotonic()
+        os.sync()
+        if time.monotonic() - began < 0.1:
+            return
+        time.sleep(0.3)
+
+
+class Cluster(ABC):
+    """What the rows need of either system."""
+
+    def __init__(self, folder: Path, port: int, listener: int) -> None:
+        self.folder, self.port = folder, port
+        self.bootstrap = self.addresses(listener)
+        self.nodes: dict[int, Process] = {}
+        self.topics: set[str] = set()
+        self.open_files = 0
+        # The largest node's memory before any load. A cluster that several rounds share has it for the first only.
+        self.fresh_mb: float | None = None
+
+    @abstractmethod
+    def command(self, node: int) -> Command:
+        """Returns the command that runs a node."""
+
+    @abstractmethod
+    def await_health(self) -> None:
+        """Waits until all nodes serve."""
+
+    @abstractmethod
+    def prepare(self) -> None:
+        """Makes the cluster ready for a turn."""
+
+    @abstractmethod
+    def clear(self) -> None:
+        """Frees the disk of what a turn has written."""
+
+    def address(self, listener: int, node: int) -> str:
+        return f"{HOST}:{self.port + listener + node}"
+
+    def addresses(self, listener: int) -> str:
+        return ",".join(self.address(listener, node) for node in NODES)
+
+    def data(self, node: int) -> Path:
+        return self.folder / f"data-{node}"
+
+    def start_missing_nodes(self) -> None:
+        for node in NODES:
+            if node not in self.nodes or self.nodes[node].poll() is not None:
+                with (self.folder / f"{node}.log").open("a") as log:
+                    self.nodes[node] = spawn(self.command(node), log, subprocess.STDOUT, self.open_files)
+        self.await_health()
+
+    def stop(self) -> None:
+        kill(list(self.nodes.values()))
+        self.nodes.clear()
+
+    def restart(self) -> None:
+        for process in self.nodes.values():
+            process.terminate()
+        wait_until("the nodes have stopped", lambda: all(node.poll() is not None for node in self.nodes.values()))
+        self.start_missing_nodes()
+
+    def check_alive(self) -> None:
+        for node, process in self.nodes.items():
+            if process.poll() is not None:
+                raise Failure(f"node {node} of {self.folder.name} has ended with status {process.returncode}")
+
+    def largest_mb(self) -> float:
+        return max(map(resident_mb, self.nodes.values()))
+
+    def driver_command(self, mode: str, options: dict[str, object]) -> Command:
+        processes = " ".join(str(self.nodes[node].pid) for node in NODES)
+        flags = [f"-{name.replace('_', '-')}={value}" for name, value in options.items()]
+        return [tools.load_driver(), mode, "-addr", self.bootstrap, "-pids", processes, *flags]
+
+    def drive(self, mode: str, secs: float = 1, **options: object) -> Figures:
+        """Runs a mode of tests/load_driver with these flags."""
+        if "topic" in options:
+            self.topics.add(str(options["topic"]))
+        figures: Figures = json.loads(run(self.driver_command(mode, {"secs": secs, **options}), secs + 2 * PATIENCE))
+        return figures
+
+
+class Waymark(Cluster):
+    """Starts anew for each turn."""
+
+    def __init__(self, folder: Path, port: int, program: Path, settings: str = "") -> None:
+        super().__init__(folder, port, WAYMARK_KAFKA)
+        self.program, self.settings = program, settings
+
+    def command(self, node: int) -> Command:
+        return [self.program, "node", "--config", self.folder / f"{node}.toml"]
+
+    def await_health(self) -> None:
+        run([self.program, "cluster", "health", "--wait", "60s", "--bootstrap", self.addresses(CLIENT)], PATIENCE)
+
+    def listeners(self, node: int) -> str:
+        names = {"client": CLIENT, "peer": PEER, "kafka": WAYMARK_KAFKA}
+        return "".join(f'{name} = "{self.address(listener, node)}"\n' for name, listener in names.items())
+
+    def prepare(self) -> None:
+        self.folder.mkdir()
+        listed = "".join(f"[[cluster.nodes]]\nid = {node}\n{self.listeners(node)}" for node in NODES)
+        # Release 0.3.0 knows all of these settings.
+        for node in NODES:
+            (self.folder / f"{node}.toml").write_text(
+                f"[node]\nid = {node}\ndata = {json.dumps(str(self.data(node)), ensure_ascii=False)}\n"
+                f"[listen]\n{self.listeners(node)}"
+                f'[metrics]\naddress = "{self.address(METRICS, node)}"\n'
+                f'[console]\naddress = "off"\n{listed}{self.settings}'
+            )
+        self.start_missing_nodes()
+        settle()
+        self.fresh_mb = self.largest_mb()
+
+    def clear(self) -> None:
+        self.stop()
+        self.topics.clear()
+        self.open_files = 0
+        shutil.rmtree(self.folder)
+        settle()
+
+
+class Kafka(Cluster):
+    """Runs from its first turn to the end, with fsync or without, so that its compiler warms up only once."""
+
+    def __init__(self, folder: Path, port: int) -> None:
+        super().__init__(folder, port, BROKER)
+        self.syncs = False
+
+    def command(self, node: int) -> Command:
+        return [*tools.java("kafka-server", "-Xms512m", "-Xmx1g"), "kafka.Kafka", self.folder / f"{node}.properties"]
+
+    def await_health(self) -> None:
+        self.drive("create", topic="ready", parts=len(NODES))
+
+    def prepare(self) -> None:
+        if not self.nodes:
+            self.format()
+            self.start_missing_nodes()
+            self.fresh_mb = self.largest_mb()
+        self.drive("configure", set=f"log.flush.interval.messages={1 if self.syncs else 2**63 - 1}")
+
+    def format(self) -> None:
+        self.folder.mkdir()
+        voters = ",".join(f"{node}@{self.address(CONTROLLER, node)}" for node in NODES)
+        tool = [*tools.java("kafka-server", "-XX:TieredStopAtLevel=1"), "kafka.tools.StorageTool"]
+        for node in NODES:
+            file = self.folder / f"{node}.properties"
+            file.write_text(
+                f"node.id={node}\nlog.dirs={self.data(node)}\ncontroller.quorum.voters={voters}\n"
+                f"listeners=PLAINTEXT://{self.address(BROKER, node)},CONTROLLER://{self.address(CONTROLLER, node)}\n"
+                f"advertised.listeners=PLAINTEXT://{self.address(BROKER, node)}{KAFKA_SETTINGS}"
+            )
+            run([*tool, "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", file], PATIENCE)
+
+    def delete(self, topic: str) -> None:
+        self.drive("delete", topic=topic)
+        self.topics.remove(topic)
+        wait_until(f"Kafka has deleted {topic}", lambda: not any(self.folder.glob(f"data-*/{topic}-[0-9]*")))
+
+    def clear(self) -> None:
+        for topic in sorted(self.topics):
+            self.delete(topic)
+        settle()
