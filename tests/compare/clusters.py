@@ -2,14 +2,13 @@
 
 import json
 import os
-import shutil
 import subprocess
 import time
 from abc import ABC, abstractmethod
 from pathlib import Path
 
 from . import tools
-from .processes import HOST, PATIENCE, Command, Failure, Process, kill, resident_mb, run, spawn, wait_until
+from .processes import HOST, PATIENCE, Command, Failure, Process, kill, remove, resident_mb, run, spawn, wait_until
 
 Figures = dict[str, float]
 
@@ -157,7 +156,7 @@ class Waymark(Cluster):
         self.stop()
         self.topics.clear()
         self.open_files = 0
-        shutil.rmtree(self.folder)
+        remove(self.folder)
         settle()
 
 

@@ -65,7 +65,8 @@ class Comparison:
                 self.results.add(WARM_UP, history[row][-1])
             cluster.clear()
         for row, rounds in history.items():
-            self.warm_ups.append(f"`{row.name}` {len(rounds)}{'' if is_warm(rounds) else ' (no two agreed)'}")
+            if rounds:
+                self.warm_ups.append(f"`{row.name}` {len(rounds)}{'' if is_warm(rounds) else ' (no two agreed)'}")
 
     def prepare(self, system: str) -> Cluster:
         cluster = self.clusters[system]

@@ -87,7 +87,7 @@ def resources(cluster: Cluster) -> Figures:
 def sample_load(cluster: Cluster, rate: int, seconds: float) -> Iterator[Figures]:
     """Runs the load, and adds the nodes' resources to each of its lines of rates."""
     options: dict[str, object] = {"topic": "stream", "parts": PARTITIONS, "secs": seconds, "rate": rate}
-    options |= {"linger": "5ms", "readers": 2, "clients": 4, "retention_bytes": retained_bytes(rate, seconds)}
+    options |= {"linger": "5ms", "readers": 2, "clients": 8, "retention_bytes": retained_bytes(rate, seconds)}
     options["every"] = f"{min(5, seconds / PERIODS / 5):.3f}s"
     driver = spawn(cluster.driver_command("mixed", options), subprocess.PIPE, None)
     for line in driver.stdout or ():

@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
@@ -46,14 +47,17 @@ def spawn(command: Command, output: IO[str] | int, errors: IO[str] | int | None,
     return child
 
 
-def run(command: Command, seconds: float) -> str:
-    """Returns the output of a command that must succeed in time."""
+def run(command: Command, seconds: float, may_be_cut_short: bool = False) -> str:
+    """Returns the output of a command that must succeed. It is killed after so many seconds."""
     child = spawn(command, subprocess.PIPE, subprocess.PIPE)
     shown = " ".join(map(str, command))
     try:
         output, errors = child.communicate(timeout=seconds)
     except subprocess.TimeoutExpired:
-        kill([child])
+        child.kill()
+        output, errors = child.communicate()
+        if may_be_cut_short:
+            return errors + output
         raise Failure(f"not finished after {seconds:.0f} s: {shown}") from None
     if child.returncode != 0:
         raise Failure(f"exit status {child.returncode} of {shown}\n{last_lines(output + errors)}")
@@ -77,6 +81,14 @@ def wait_until(what: str, is_done: Callable[[], bool]) -> None:
         if time.monotonic() > deadline:
             raise Failure(f"waited {PATIENCE} s in vain until {what}")
         time.sleep(0.1)
+
+
+def remove(folder: Path) -> None:
+    """Removes many folders at once, because a file system may wait for the disk after each file that it frees."""
+    leaves = [parent for parent, folders, _ in os.walk(folder) if not folders and parent != str(folder)]
+    with ThreadPoolExecutor(32) as pool:
+        list(pool.map(shutil.rmtree, leaves))
+    shutil.rmtree(folder)
 
 
 @contextmanager
@@ -103,7 +115,7 @@ def scratch_folder(parent: Path | None) -> Iterator[Path]:
     finally:
         ignore_signals()
         kill(_children)
-        shutil.rmtree(folder)
+        remove(folder)
 
 
 def refuse_busy(ports: Iterable[int]) -> None:

@@ -8,7 +8,7 @@ from uuid import uuid4
 
 from . import tools
 from .clusters import Cluster, Figures, settle
-from .processes import PATIENCE, Failure, processor_seconds, run, wait_until
+from .processes import PATIENCE, Command, Failure, last_lines, processor_seconds, run, wait_until
 
 VALUE_BYTES = 1024
 # Loads that end after a number of records get so many for each second of --secs.
@@ -36,17 +36,19 @@ def fill(cluster: Cluster, records: int) -> None:
     cluster.drive("fill", topic="bulk", records=records, inflight=65536, linger="5ms")
 
 
-def run_tool(cluster: Cluster, name: str, secs: float, *options: object) -> str:
+def tool_command(cluster: Cluster, name: str, *options: object) -> Command:
     tool = [*tools.java("kafka-tools", "-Xmx512m"), f"org.apache.kafka.tools.{name}"]
-    return run([*tool, "--bootstrap-server", cluster.bootstrap, *options], 20 * secs + PATIENCE)
+    return [*tool, "--bootstrap-server", cluster.bootstrap, *options]
 
 
-def producer_rate(output: str, records: int) -> float:
-    """Reads the MB/s from the summary of kafka-producer-perf-test, whose own MB have 2**20 bytes."""
-    summary = re.search(rf"^{records} records sent, ([\d.]+) records/sec.* 99th", output, re.MULTILINE)
-    if not summary:
-        raise Failure(f"kafka-producer-perf-test has not sent {records} records:\n{output}")
-    return float(summary[1]) * VALUE_BYTES / 1e6
+def producer_totals(output: str, records: int) -> tuple[int, float]:
+    """Returns the records and seconds of kafka-producer-perf-test: from its summary, or else its lines of progress."""
+    lines = re.findall(r"^(\d+) records sent, ([\d.]+) records/sec(.*)", output, re.MULTILINE)
+    summaries = [line for line in lines if "99th" in line[2]]
+    parts = [(int(count), float(per_second)) for count, per_second, _ in summaries or lines if float(per_second)]
+    if not parts or (parts[0][0] != records if summaries else "Exception" in output):
+        raise Failure(f"kafka-producer-perf-test has failed to send records:\n{last_lines(output)}")
+    return sum(count for count, _ in parts), sum(count / per_second for count, per_second in parts)
 
 
 def consumer_rate(output: str, records: int) -> float:
@@ -63,9 +65,13 @@ def perf_test(cluster: Cluster, secs: float) -> Figures:
     cluster.drive("create", topic="perf")
     load = ["--topic", "perf", "--num-records", records, "--record-size", VALUE_BYTES, "--throughput", -1]
     before = sum(map(processor_seconds, cluster.nodes.values()))
-    output = run_tool(cluster, "ProducerPerformance", secs, *load)
+    command = tool_command(cluster, "ProducerPerformance", *load, "--reporting-interval", 500)
+    # Kafka with fsync would take minutes.
+    sent, seconds = producer_totals(run(command, max(20, 4 * secs), may_be_cut_short=True), records)
     spent = sum(map(processor_seconds, cluster.nodes.values())) - before
-    return {"perf-test": producer_rate(output, records), "perf-test-cpu": spent / (records * VALUE_BYTES / 1e9)}
+    # The tool's own MB have 2**20 bytes.
+    megabytes = sent * VALUE_BYTES / 1e6
+    return {"perf-test": megabytes / seconds, "perf-test-cpu": spent / megabytes * 1e3}
 
 
 def throughput(cluster: Cluster, secs: float) -> Figures:
@@ -99,7 +105,8 @@ def consumer_perf_test(cluster: Cluster, secs: float) -> Figures:
     # The same number for all systems, because the tool's JVM gets faster as it runs.
     records = prepare_reading(cluster, secs)
     load = ["--topic", "bulk", "--num-records", records, "--group", f"perf-{uuid4()}"]
-    return {"consumer-perf-test": consumer_rate(run_tool(cluster, "ConsumerPerformance", secs, *load), records)}
+    output = run(tool_command(cluster, "ConsumerPerformance", *load), secs + PATIENCE)
+    return {"consumer-perf-test": consumer_rate(output, records)}
 
 
 def fleet(cluster: Cluster, secs: float) -> Figures:

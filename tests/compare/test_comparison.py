@@ -11,7 +11,7 @@ from . import comparison
 from .comparison import Comparison, is_warm
 from .processes import Failure
 from .results import Results, table
-from .rows import Row, consumer_rate, producer_rate, select
+from .rows import Row, consumer_rate, producer_totals, select
 
 
 class ComparisonTest(unittest.TestCase):
@@ -69,10 +69,16 @@ class ComparisonTest(unittest.TestCase):
     def test_memory_brings_along_the_rows_before_it(self) -> None:
         self.assertEqual([len(stage) for stage in select(["txn", "memory"])], [6, 1])
 
-    def test_a_tool_that_misses_records_fails(self) -> None:
-        sent = "900 records sent, 1000.0 records/sec (0.98 MB/sec), 5 ms avg latency, 9 ms 99th, 9 ms 99.9th.\n"
-        consumed = "start.time, data.consumed.in.nMsg, fetch.nMsg.sec\n12:00:00, 900, 1000.0\n"
-        for rate, output in ((producer_rate, sent), (consumer_rate, consumed)):
-            self.assertAlmostEqual(rate(output, 900), 1.024)
-            self.assertRaises(Failure, rate, output, 901)
-            self.assertRaises(Failure, rate, "", 900)
+    def test_the_producer_counts_by_its_summary_or_by_its_progress_if_it_was_cut_short(self) -> None:
+        progress = "100 records sent, 50.0 records/sec\n300 records sent, 300.0 records/sec\n"
+        summary = "900 records sent, 100.0 records/sec (0.1 MB/sec), 5 ms avg latency, 9 ms 99th, 9 ms 99.9th.\n"
+        self.assertEqual(producer_totals(progress + summary, 900), (900, 9))
+        self.assertEqual(producer_totals(progress, 900), (400, 3))
+        for output in ("", progress + summary, progress + "TimeoutException"):
+            self.assertRaises(Failure, producer_totals, output, 901)
+
+    def test_a_consumer_that_misses_records_fails(self) -> None:
+        output = "start.time, data.consumed.in.nMsg, fetch.nMsg.sec\n12:00:00, 900, 1000.0\n"
+        self.assertAlmostEqual(consumer_rate(output, 900), 1.024)
+        self.assertRaises(Failure, consumer_rate, output, 901)
+        self.assertRaises(Failure, consumer_rate, "", 900)

@@ -20,7 +20,7 @@ const (
 	tableKeys       = 3000
 	tableRate       = 500
 	// For each producer.
-	transactionRate = 5
+	transactionRate = 2
 	abortEvery      = 10
 )
 
