@@ -105,6 +105,8 @@ def consumer_perf_test(cluster: Cluster, secs: float) -> Figures:
     # The same number for all systems, because the tool's JVM gets faster as it runs.
     records = prepare_reading(cluster, secs)
     load = ["--topic", "bulk", "--num-records", records, "--group", f"perf-{uuid4()}"]
+    # A new Kafka may take longer for its first group than the tool waits by default.
+    load += ["--timeout", 60_000]
     output = run(tool_command(cluster, "ConsumerPerformance", *load), secs + PATIENCE)
     return {"consumer-perf-test": consumer_rate(output, records)}
 

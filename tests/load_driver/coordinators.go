@@ -78,17 +78,24 @@ func transact(producer *kgo.Client, records []*kgo.Record, end kgo.TransactionEn
 func commitTransactions() figures {
 	createTopic(*topic, *partitions)
 	producers := make([]*kgo.Client, *clients)
-	together(*clients, func(number int) { producers[number] = newTransactionalProducer(*topic, number) })
+	commit := func(number, index int) {
+		records := make([]*kgo.Record, recordsPerTransaction)
+		for nth := range records {
+			records[nth] = &kgo.Record{Partition: int32((number + index + nth) % *partitions), Value: valueOf(index)}
+		}
+		transact(producers[number], records, kgo.TryCommit)
+	}
+	// A first transaction may take longer than the whole warm-up.
+	together(*clients, func(number int) {
+		producers[number] = newTransactionalProducer(*topic, number)
+		commit(number, 0)
+	})
 	w := openWindow(time.Now())
 	together(*clients, func(number int) {
 		defer producers[number].Close()
-		for index := 0; !w.isOver(); index++ {
-			records := make([]*kgo.Record, recordsPerTransaction)
-			for nth := range records {
-				records[nth] = &kgo.Record{Partition: int32((number + index + nth) % *partitions), Value: valueOf(index)}
-			}
+		for index := 1; !w.isOver(); index++ {
 			begun := time.Now()
-			transact(producers[number], records, kgo.TryCommit)
+			commit(number, index)
 			w.count(time.Now(), time.Since(begun))
 		}
 	})
