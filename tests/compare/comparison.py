@@ -18,7 +18,7 @@ def is_warm(rounds: Sequence[Figures]) -> bool:
     if len(rounds) < 2:
         return False
     before, last = rounds[-2:]
-    return all(max(before[name], value) <= AGREEMENT * min(before[name], value) for name, value in last.items())
+    return all(0 < max(before[name], value) <= AGREEMENT * min(before[name], value) for name, value in last.items())
 
 
 def rotated(systems: list[str], round_index: int) -> list[str]:

@@ -136,7 +136,7 @@ def commit(cluster: Cluster, secs: float) -> Figures:
 
 def transactions(cluster: Cluster, secs: float) -> Figures:
     return {
-        f"transactions-{count}": cluster.drive("txn", secs, topic="small", warm_up="1s", clients=count)["per_second"]
+        f"transactions-{count}": cluster.drive("txn", secs, topic="small", warm_up="4s", clients=count)["per_second"]
         for count in (1, 32)
     }
 

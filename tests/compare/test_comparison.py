@@ -30,6 +30,7 @@ class ComparisonTest(unittest.TestCase):
 
     def test_kafka_is_warm_once_the_last_two_rounds_agree_in_every_measure(self) -> None:
         self.assertFalse(is_warm([{"a": 100}]))
+        self.assertFalse(is_warm([{"a": 0}, {"a": 0}]))
         self.assertTrue(is_warm([{"a": 10}, {"a": 100}, {"a": 109}]))
         self.assertFalse(is_warm([{"a": 100}, {"a": 100}, {"a": 89}]))
         self.assertFalse(is_warm([{"a": 100, "b": 1}, {"a": 100, "b": 2}]))

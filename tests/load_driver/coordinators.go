@@ -57,10 +57,11 @@ func commitOffsets() figures {
 }
 
 // newTransactionalProducer returns once the producer has its id.
-func newTransactionalProducer(name string, number int) *kgo.Client {
-	producer := connect(kgo.TransactionalID(fmt.Sprint("bench-", number)), kgo.DefaultProduceTopic(name), kgo.ProducerLinger(0),
+func newTransactionalProducer(name string, number int, options ...kgo.Opt) *kgo.Client {
+	options = append(options, kgo.TransactionalID(fmt.Sprint("bench-", number)), kgo.DefaultProduceTopic(name), kgo.ProducerLinger(0),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return retryAfter }), kgo.ConcurrentTransactionsBackoff(retryAfter))
+	producer := connect(options...)
 	// Kafka creates its topic of transactions at the first request.
 	await("getting a producer id", func() error {
 		_, _, err := producer.ProducerID(ctx)
@@ -99,5 +100,9 @@ func commitTransactions() figures {
 			w.count(time.Now(), time.Since(begun))
 		}
 	})
+	// After a retriable error, the client may wait five seconds for metadata. A Kafka that has just started causes many.
+	if len(w.latencies) == 0 {
+		return figures{"per_second": 0}
+	}
 	return w.summary()
 }

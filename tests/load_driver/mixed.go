@@ -169,7 +169,8 @@ func (m *mix) runTransactions(name string) {
 		seen.Add(1)
 	})
 	together(*clients, func(number int) {
-		producer := newTransactionalProducer(name, number)
+		// By default, a retry may wait five seconds for metadata, and the rate would swing with the number of retries.
+		producer := newTransactionalProducer(name, number, kgo.MetadataMinAge(100*time.Millisecond))
 		defer producer.Close()
 		m.paceUntilEnd(transactionRate, func(index int) {
 			key := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(number)), uint64(index))
