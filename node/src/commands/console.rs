@@ -10,7 +10,8 @@ use waymark_client::oidc::OidcSettings;
 use waymark_console::{Console, ConsoleError, ConsoleOptions, Credentials};
 use waymark_node::config::{AuthMode, Config, TlsUse, reached_from_here};
 
-use super::{CommandFailure, process, run_async};
+use super::runtime::run_async;
+use super::{CommandFailure, process};
 
 /// Serve the web console for a cluster, until Ctrl-C.
 ///

@@ -15,7 +15,8 @@ use waymark_client::cli::{Exit, OutputFormat};
 use waymark_node::config::reached_from_here;
 use waymark_proto::transport::{Purpose, TcpDial, channel};
 
-use super::{CommandFailure, node, run_async};
+use super::runtime::run_async;
+use super::{CommandFailure, node};
 
 /// Check the readiness or liveness of the node on this machine.
 ///

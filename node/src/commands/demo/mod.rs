@@ -23,7 +23,8 @@ use std::path::{Path, PathBuf};
 
 use super::local::LocalCluster;
 use super::ports::free_ports;
-use super::{CommandFailure, process, run_async};
+use super::runtime::run_async;
+use super::{CommandFailure, process};
 use input::DemoRecords;
 use screen::Screen;
 use tally::Report;
