@@ -6,10 +6,12 @@
 //! files; a header moves the start of recovery to a newer file; the file returns to the pool.
 
 use bytes::Bytes;
+use futures::{StreamExt as _, stream};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_proto::ids::ReplicaKey;
 
+use super::files::JournalFile;
 use super::flush_replay::{carried_entry, marks_in};
 use super::frame::{FrameFact, HEAD, JournalFrame};
 use super::queue::{QueueState, Shared};
@@ -26,6 +28,8 @@ const SHORT_CHAIN: u64 = 3;
 const LARGE_ENTRY: u64 = BLOCK as u64;
 /// Maximum credit, in files, that can accumulate while nothing is recycled.
 const MOST_CREDIT: u64 = 4;
+/// Entries that are read back at the same time. The next flush waits for all of them.
+const CONCURRENT_READS: usize = 16;
 
 /// An entry to be carried, with its payload loaded.
 #[derive(Debug)]
@@ -34,6 +38,34 @@ struct Ready {
     id: LogId,
     kind: EntryKind,
     payload: Bytes,
+}
+
+/// An entry to be carried, whose frame begins at byte `at` of the target.
+#[derive(Debug)]
+struct Wanted {
+    key: ReplicaKey,
+    id: LogId,
+    kind: EntryKind,
+    at: u32,
+    len: u32,
+    cached: Option<Bytes>,
+}
+
+impl Wanted {
+    /// Gets the payload from memory or from the file. Returns the entry if it cannot be read.
+    async fn load(mut self, file: &JournalFile) -> Result<Ready, Self> {
+        let Self { key, id, kind, at, len, .. } = self;
+        let payload = match self.cached.take() {
+            Some(payload) => payload,
+            None => match read_frame(file, at.into(), HEAD + len as usize).await {
+                Ok(Some(JournalFrame { fact: FrameFact::Entry(entry), .. })) if entry.id == id => {
+                    entry.payload
+                }
+                Ok(_) | Err(_) => return Err(self),
+            },
+        };
+        Ok(Ready { key, id, kind, payload })
+    }
 }
 
 /// The state of recycling. Only the flusher's task uses it.
@@ -95,36 +127,29 @@ impl EntryRelocator {
             let mut left = budget;
             let mut wanted = Vec::new();
             for (key, log) in state.logs.holders(target) {
-                for (id, kind, location, len) in log.entries_in(target, &mut left) {
+                for (id, kind, FrameLocation { at, .. }, len) in log.entries_in(target, &mut left) {
                     let cached = log.row(id.index).and_then(|row| row.payload.clone());
-                    wanted.push((key, id, kind, (location, len), cached));
+                    wanted.push(Wanted { key, id, kind, at, len, cached });
                 }
             }
             (wanted, file)
         };
-        for (key, id, kind, (FrameLocation { at, .. }, len), cached) in wanted {
-            let payload = match cached {
-                Some(payload) => payload,
-                None => match read_frame(&file, at.into(), HEAD + len as usize).await {
-                    Ok(Some(JournalFrame { fact: FrameFact::Entry(entry), .. }))
-                        if entry.id == id =>
-                    {
-                        entry.payload
-                    }
-                    Ok(_) | Err(_) => {
-                        tracing::error!(path = file.path, offset = at, shard = %key.shard, index = id.index,
-                            "a live journal entry cannot be read, keeping its file");
-                        let mut state = shared.lock();
-                        state.unreadable.insert((key, id.index));
-                        self.stuck = Some((target, state.logs.live_in(target)));
-                        drop(state);
-                        self.target = None;
-                        self.ready.clear();
-                        return;
-                    }
-                },
-            };
-            self.ready.push(Ready { key, id, kind, payload });
+        let reads = stream::iter(wanted).map(|entry| entry.load(&file));
+        let mut loaded = reads.buffered(CONCURRENT_READS);
+        while let Some(entry) = loaded.next().await {
+            match entry {
+                Ok(ready) => self.ready.push(ready),
+                Err(Wanted { key, id, at, .. }) => {
+                    tracing::error!(path = file.path, offset = at, shard = %key.shard, index = id.index,
+                        "a live journal entry cannot be read, keeping its file");
+                    let mut state = shared.lock();
+                    state.unreadable.insert((key, id.index));
+                    self.stuck = Some((target, state.logs.live_in(target)));
+                    self.target = None;
+                    self.ready.clear();
+                    return;
+                }
+            }
         }
     }
 
