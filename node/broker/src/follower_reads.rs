@@ -81,6 +81,7 @@ impl Broker {
         if !is_near || !core.acquire_lease(&shard).await {
             return None;
         }
+        shard.store().note_reader();
         let judges = mutants::planted!("follower-out-of-range");
         let reader_is_ahead = match core.check_read(&shard, at) {
             Ok(marks) => at.offset > marks.high_watermark,

@@ -121,8 +121,9 @@ section! {
         /// space in steps of this size. One entry may fill a quarter of a file.
         file_bytes: Size = Size::mib(64), between(Size::mib(1), Size::gib(1));
         /// Size of the cache of recent entries, shared by all shards for replication, apply and
-        /// reads. Followers that need older entries are served from disk.
-        cache_bytes: Size = Size::mib(128), between(Size::mib(1), Size::gib(16));
+        /// reads. Followers that need older entries are served from disk. A follower that no
+        /// consumer reads keeps a large entry only until it has applied it.
+        cache_bytes: Size = Size::mib(64), between(Size::mib(1), Size::gib(16));
         /// Maximum size of one flush; more than a quarter of a file counts as that quarter. A flush
         /// exceeds 1 MiB only as far as the disk is likely to take it within 150 ms.
         flush_bytes: Size = Size::mib(8), between(Size::kib(64), Size::mib(64));

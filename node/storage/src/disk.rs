@@ -35,15 +35,6 @@ pub enum OpenMode {
     Direct,
 }
 
-/// Whether the bytes of a journal flush are worth their place in the page cache.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Caching {
-    /// Consumers will read them from this file.
-    Keep,
-    /// Consumers will read their copy in a segment.
-    Bypass,
-}
-
 /// The result of [`DiskFile::allocate`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Allocation {
@@ -194,14 +185,15 @@ pub trait DiskFile: Send + Sync + Debug + 'static {
     /// Writes an aligned buffer at an aligned offset and returns the buffer for reuse.
     async fn write_blocks(&self, offset: u64, data: AlignedBuf) -> (io::Result<()>, AlignedBuf);
     /// Writes an aligned buffer and syncs the file in a single operation. Meant for journal
-    /// flushes, which are sequential.
+    /// flushes, which are sequential. Only the `cached` ranges of the buffer, which are aligned and
+    /// ascending, are worth their place in the page cache.
     async fn write_blocks_and_sync(
         &self,
         offset: u64,
         data: AlignedBuf,
-        caching: Caching,
+        cached: &[Range<usize>],
     ) -> (Result<(), FlushError>, AlignedBuf) {
-        let _ = caching;
+        let _ = cached;
         let (written, data) = self.write_blocks(offset, data).await;
         match written {
             Ok(()) => (self.sync().await.map_err(FlushError::Sync), data),
@@ -228,6 +220,10 @@ pub trait DiskFile: Send + Sync + Debug + 'static {
     }
     /// Makes data and length durable.
     async fn sync(&self) -> io::Result<()>;
+    /// Advises the system that nobody will soon read the bytes before `end`, which are synced.
+    async fn evict_before(&self, end: u64) {
+        let _ = end;
+    }
 }
 
 /// A growing byte buffer whose first byte lies on a [`BLOCK`] boundary, as direct writes demand.

@@ -170,6 +170,7 @@ impl ReplicaState {
             self.store_effects(&applied.effects);
             (applied.reply, applied.effects)
         };
+        self.store.note_applied(id.index);
         self.count(id.index, bytes);
         self.notify_applied(id, &effects);
         Ok(reply)
@@ -261,6 +262,7 @@ impl ReplicaState {
     }
 
     pub(crate) fn announce(&self, leadership: super::observer::Leadership) {
+        self.store.expect_readers(leadership.leader.is_none_or(|node| node == self.replica.node));
         self.observer.leadership(self.shard, leadership);
     }
 }

@@ -1,13 +1,14 @@
 //! A disk whose journal writes can be stalled, while all other I/O continues.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::watch;
 use waymark_node_storage::disk::{
-    AlignedBuf, Allocation, Caching, Disk, DiskFile, FlushError, OpenMode, Space,
+    AlignedBuf, Allocation, Disk, DiskFile, FlushError, OpenMode, Space,
 };
 use waymark_node_storage::real_disk::RealDisk;
 
@@ -95,10 +96,10 @@ impl DiskFile for StalledFile {
         &self,
         offset: u64,
         data: AlignedBuf,
-        caching: Caching,
+        cached: &[Range<usize>],
     ) -> (Result<(), FlushError>, AlignedBuf) {
         self.gate().await;
-        self.file.write_blocks_and_sync(offset, data, caching).await
+        self.file.write_blocks_and_sync(offset, data, cached).await
     }
     async fn set_len(&self, len: u64) -> io::Result<()> {
         self.file.set_len(len).await

@@ -3,15 +3,17 @@
 //! is durable. It never decides what a log holds.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
-use tokio::time::{Duration, Instant, timeout};
+use tokio::time::{Instant, timeout};
 use waymark_node_base::mutants;
 
 use super::discard::Discard;
 use super::error::is_full_disk;
 use super::files::{FilePool, JournalFile, NewFile};
 use super::flush_format::{Draft, Stamp};
+use super::flush_limit::flush_limit;
 use super::flush_replay::settle;
 use super::frame::{FrameFact, JournalFrame};
 use super::head::{self, Head};
@@ -23,16 +25,6 @@ use super::wait_for_room::WaitForRoom;
 use super::{JournalError, JournalOptions};
 use crate::disk::{AlignedBuf, Disk, FlushError};
 use crate::write_limit::WriteLimit;
-
-/// The limit of a flush on any disk, unless `flush_bytes` is lower. It also bounds the work that
-/// nobody waits for.
-const LEAST_FLUSH: usize = 1 << 20;
-/// A larger flush should take no longer than this, which is far below an election timeout.
-const FLUSH_TARGET: Duration = Duration::from_millis(150);
-
-fn flush_limit(flush_bytes: usize) -> WriteLimit {
-    WriteLimit::new(flush_bytes.min(LEAST_FLUSH)..=flush_bytes, FLUSH_TARGET)
-}
 
 /// Why the flusher woke.
 #[derive(Debug, PartialEq, Eq)]
@@ -268,8 +260,9 @@ impl Flusher {
         if mutants::planted!("ack-before-fsync") {
             batch.done.drain(..).for_each(|done| done(Ok(())));
         }
+        let cached = self.shared.lock().cached_ranges(&batch.frames, &draft.starts);
         let began = Instant::now();
-        let written = self.put_down_when_possible(&file).await;
+        let written = self.put_down_when_possible(&file, &cached).await;
         if !mutants::planted!("failed-write-is-done") {
             written.map_err(|source| file.failed(source))?;
         }
@@ -291,10 +284,14 @@ impl Flusher {
     /// Writes and syncs the encoded flush. Some file systems need new space to overwrite a prepared
     /// file, so on a full disk the write is retried at the same position until there is room (S19).
     /// This is safe because a refused write leaves nothing in doubt.
-    async fn put_down_when_possible(&mut self, file: &JournalFile) -> io::Result<()> {
+    async fn put_down_when_possible(
+        &mut self,
+        file: &JournalFile,
+        cached: &[Range<usize>],
+    ) -> io::Result<()> {
         let mut waiting = WaitForRoom::default();
         loop {
-            match self.write_and_sync(file).await {
+            match self.write_and_sync(file, cached).await {
                 Err(FlushError::Write(error)) if is_full_disk(&error) && self.may_wait() => {
                     waiting.pause(&error).await;
                 }
@@ -306,15 +303,18 @@ impl Flusher {
         }
     }
 
-    async fn write_and_sync(&mut self, file: &JournalFile) -> Result<(), FlushError> {
+    async fn write_and_sync(
+        &mut self,
+        file: &JournalFile,
+        cached: &[Range<usize>],
+    ) -> Result<(), FlushError> {
         let buf = std::mem::take(&mut self.buf);
         let (written, buf) = if mutants::planted!("failed-sync-is-done") {
             let (written, buf) = file.write.write_blocks(self.at, buf).await;
             let _ = file.write.sync().await;
             (written.map_err(FlushError::Write), buf)
         } else {
-            let caching = self.shared.lock().caching();
-            file.write.write_blocks_and_sync(self.at, buf, caching).await
+            file.write.write_blocks_and_sync(self.at, buf, cached).await
         };
         self.buf = buf;
         written
@@ -394,27 +394,5 @@ impl Flusher {
         for file in released.into_values() {
             self.pool.put_back(file).await;
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Returns the limit after a flush of 1 MiB, in KiB.
-    fn after(flush_bytes: usize, millis: u64) -> usize {
-        let mut limit = flush_limit(flush_bytes);
-        limit.wrote(1 << 20, Duration::from_millis(millis));
-        limit.now() >> 10
-    }
-
-    #[test]
-    fn a_flush_takes_at_most_150_ms_or_has_1_mib() {
-        assert_eq!([50, 170].map(|millis| after(8 << 20, millis)), [3072, 1024]);
-    }
-
-    #[test]
-    fn a_low_setting_holds_on_any_disk() {
-        assert_eq!([0, 170].map(|millis| after(64 << 10, millis)), [64, 64]);
     }
 }

@@ -12,7 +12,9 @@
 //! |---|---|
 //! | `frame`, `header`, `flush_format` | the on-disk format |
 //! | `state`, `queue` | memory, under the one lock |
-//! | `flusher`, `wait_for_room`, `recycle`, `files` | writing, carrying forward, the pool of files |
+//! | `flusher`, `flush_limit`, `wait_for_room` | writing |
+//! | `caching` | which bytes of a flush stay in the page cache |
+//! | `recycle`, `files` | carrying forward, the pool of files |
 //! | `shrinker` | freeing removed files in steps |
 //! | `discard` | giving up all used files, for an erasure |
 //! | `walk`, `chain`, `damage`, `recovery` | finding the valid flushes at startup, despite damage |
@@ -25,6 +27,7 @@
 //! Damage to the very last flushes is indistinguishable from a torn write and is truncated like one
 //! (S2). The empty flush written after a short idle time keeps that window small.
 
+mod caching;
 mod chain;
 mod damage;
 mod discard;
@@ -33,6 +36,7 @@ mod error;
 mod expected;
 mod files;
 mod flush_format;
+mod flush_limit;
 mod flush_replay;
 mod flusher;
 mod frame;

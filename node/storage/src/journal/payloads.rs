@@ -66,6 +66,21 @@ impl ShardLog {
         self.with_log(|log| log.row(index).filter(|row| row.term == term)?.payload.clone())
     }
 
+    /// Says whether nobody reads this log's next entries, which the page cache then need not keep.
+    pub(crate) fn set_unread(&self, is_unread: bool) {
+        let mut state = self.handle.shared.lock();
+        if is_unread {
+            state.unread.insert(self.key);
+        } else {
+            state.unread.remove(&self.key);
+        }
+    }
+
+    /// Frees the memory of large payloads up to `index` that are on disk.
+    pub(crate) fn uncache_to(&self, index: u64) {
+        self.handle.shared.lock().logs.uncache_to(self.key, index);
+    }
+
     /// Notes that a segment has hard-linked this file, so that the journal cannot reuse it (S3).
     pub(crate) fn note_linked(&self, file: u64) {
         let mut state = self.handle.shared.lock();

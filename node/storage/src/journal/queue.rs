@@ -14,7 +14,6 @@ use super::frame::{FrameFact, JournalFrame};
 use super::state::{NOWHERE, ReplicaLogs};
 use super::stats::JournalStats;
 use super::{FlushCallback, JournalError};
-use crate::disk::Caching;
 
 /// An item in the flusher's queue.
 pub(super) enum Queued {
@@ -50,6 +49,8 @@ pub(super) struct QueueState {
     /// Files of the chain that segments have hard-linked since startup. Only a hint, for carrying
     /// and caching.
     pub(super) linked: BTreeSet<u64>,
+    /// Replicas whose records no consumer reads on this node. Only a hint, for caching.
+    pub(super) unread: BTreeSet<ReplicaKey>,
     /// The file written last and its durable length. All earlier files are fully durable.
     pub(super) durable_to: (u64, u64),
     /// Replicas forgotten since startup. Writes for them are refused.
@@ -92,6 +93,7 @@ impl Shared {
             queued_frames: 0,
             files,
             linked: BTreeSet::new(),
+            unread: BTreeSet::new(),
             durable_to: (NOWHERE, 0),
             forgotten: BTreeSet::new(),
             unreadable: BTreeSet::new(),
@@ -160,13 +162,6 @@ impl Shared {
 }
 
 impl QueueState {
-    /// Predicts where consumers will read the next flush: here, if segments refer to the current
-    /// file or the one before it. Otherwise the page cache would hold every record twice.
-    pub(super) fn caching(&self) -> Caching {
-        let is_referred_to = self.files.keys().rev().take(2).any(|file| self.linked.contains(file));
-        if is_referred_to { Caching::Keep } else { Caching::Bypass }
-    }
-
     /// Fails if the journal is closed or the replica was forgotten.
     pub(super) fn check_open(&self, key: Option<ReplicaKey>) -> Result<(), JournalError> {
         if let Some(why) = &self.closed {
@@ -197,6 +192,7 @@ impl QueueState {
     /// Forgets a replica, when it is known.
     pub(super) fn forget(&mut self, key: ReplicaKey) {
         self.forgotten.insert(key);
+        self.unread.remove(&key);
         if self.logs.forget(key) {
             self.push(key, FrameFact::Forget);
         }

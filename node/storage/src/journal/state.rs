@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use waymark_proto::ids::{ReplicaId, ReplicaKey};
 
-use self::cache::{Cache, CacheTicket};
+use self::cache::Cache;
 pub use self::holes::Hole;
 pub(super) use self::holes::NODE;
 use super::frame::{Doubt, HEAD};
@@ -83,6 +83,8 @@ pub(super) struct ReplicaLog {
     /// rows.
     shares: BTreeMap<u64, FileUsage>,
     kept_bytes: u64,
+    /// The index at which [`ReplicaLogs::uncache_to`] goes on.
+    uncached_below: u64,
 }
 
 impl ReplicaLog {
@@ -220,8 +222,7 @@ pub(super) struct ReplicaLogs {
 
 impl ReplicaLogs {
     pub(super) fn new(cache_bytes: usize) -> Self {
-        let cache = Cache { limit: cache_bytes, ..Cache::default() };
-        Self { replicas: BTreeMap::new(), cache, live: BTreeMap::new() }
+        Self { replicas: BTreeMap::new(), cache: Cache::new(cache_bytes), live: BTreeMap::new() }
     }
 
     /// Appends an entry; the caller has checked that it is contiguous. The payload stays in memory
@@ -307,28 +308,6 @@ impl ReplicaLogs {
         any
     }
 
-    /// Evicts the oldest payloads until the cache fits its limit. Stops at the first payload that
-    /// is not on disk yet: tickets are issued in queue order, so no later one is either.
-    pub(super) fn evict(&mut self) {
-        while self.cache.bytes > self.cache.limit {
-            let Some(ticket) = self.cache.tickets.front() else { break };
-            if let Some(row) = ticket_row(&mut self.replicas, ticket) {
-                if row.location.is_none() {
-                    break;
-                }
-                self.cache.give_back(row);
-                row.ticket = 0;
-                row.payload = None;
-            }
-            self.cache.tickets.pop_front();
-        }
-        // Stale tickets of purged entries would pile up while the cache never fills.
-        if self.cache.tickets.len() > 2 * self.cache.live + 1024 {
-            let replicas = &mut self.replicas;
-            self.cache.tickets.retain(|ticket| ticket_row(replicas, ticket).is_some());
-        }
-    }
-
     /// Returns the live bytes of a file.
     pub(super) fn live_in(&self, file: u64) -> u64 {
         self.live.get(&file).copied().unwrap_or(0)
@@ -369,13 +348,4 @@ fn unlive(live: &mut BTreeMap<u64, u64>, file: u64, bytes: u64) {
             live.remove(&file);
         }
     }
-}
-
-fn ticket_row<'a>(
-    replicas: &'a mut BTreeMap<ReplicaKey, ReplicaLog>,
-    ticket: &CacheTicket,
-) -> Option<&'a mut LogRow> {
-    let log = replicas.get_mut(&ticket.key)?;
-    let at = usize::try_from(ticket.index.checked_sub(log.first)?).ok()?;
-    log.rows.get_mut(at).filter(|row| row.ticket == ticket.number)
 }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use waymark_node_config::{JournalSection, Size};
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey, ShardId};
 
+use super::frame::{FrameFact, JournalFrame};
 use super::{Journal, JournalError, JournalOptions, PayloadOnDisk, ShardLog};
-use crate::disk::Caching;
 use crate::raft_record::{EntryKind, LogEntry, LogId, Vote};
 use crate::real_disk::RealDisk;
 
@@ -65,23 +65,35 @@ async fn what_was_acknowledged_is_there_after_a_restart() {
     assert_eq!(log.read(7, 99, 1).await.unwrap(), [entry(7, b"sieben")]);
 }
 
+/// Returns the cached KiB of a flush that has an entry of 100 KiB for each shard.
+fn cached_kib(log: &ShardLog, shards: &[u32]) -> Vec<(usize, usize)> {
+    let fact = FrameFact::Entry(entry(1, &vec![0; (100 << 10) - super::frame::HEAD]));
+    let frame = |shard: &u32| JournalFrame { key: key(*shard), carried: false, fact: fact.clone() };
+    let frames: Vec<_> = shards.iter().map(frame).collect();
+    let starts: Vec<_> = (0..).step_by(100 << 10).take(frames.len()).collect();
+    let cached = log.handle.shared.lock().cached_ranges(&frames, &starts);
+    cached.into_iter().map(|range| (range.start >> 10, range.end >> 10)).collect()
+}
+
 #[tokio::test]
-async fn flushes_are_cached_only_while_segments_refer_to_the_journal() {
+async fn flushes_are_cached_only_for_readers_and_while_segments_refer_to_the_journal() {
     let root = tempfile::tempdir().unwrap();
     let journal = open(root.path(), 0).await;
     let log = journal.shard(key(1));
-    let caching = || log.handle.shared.lock().caching();
     append(&log, vec![entry(1, b"one")]).await;
-    assert_eq!(caching(), Caching::Bypass);
+    assert_eq!(cached_kib(&log, &[1]), []);
 
     let PayloadOnDisk::Synced(payload) = log.payload_on_disk(1, 1) else { unreachable!() };
     log.note_linked(payload.file);
-    assert_eq!(caching(), Caching::Keep);
+    assert_eq!(cached_kib(&log, &[1, 2, 1]), [(0, 300)]);
+    journal.shard(key(2)).set_unread(true);
+    assert_eq!(cached_kib(&log, &[1, 2, 1]), [(0, 100), (200, 300)]);
+    assert_eq!(cached_kib(&log, &[2, 2]), []);
 
     for index in 2..20 {
         append(&log, vec![entry(index, &vec![0; 200 << 10])]).await;
     }
-    assert_eq!(caching(), Caching::Bypass, "two newer files have no references");
+    assert_eq!(cached_kib(&log, &[1]), [], "two newer files have no references");
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,10 +18,11 @@ use parking_lot::Mutex;
 use rustix::buffer::spare_capacity;
 use rustix::io::Errno;
 
+use super::flush_parts::{FlushPart, parts_of};
 use super::flush_thread::FlushThread;
 use super::system::{FileSystem, System};
 use super::zero_ahead::{AHEAD, ZeroAhead};
-use crate::disk::{AlignedBuf, Allocation, Caching, DiskFile, FlushError, OpenMode};
+use crate::disk::{AlignedBuf, Allocation, DiskFile, FlushError, OpenMode};
 
 /// Longer reads are never tried inline: the copy would delay the thread's other tasks.
 const INLINE_READ: usize = 256 * 1024;
@@ -134,13 +136,30 @@ impl RealFile {
         }
     }
 
-    /// Writes a journal flush, and zeros after it if they speed up the next ones.
-    fn write_flush(&self, offset: u64, data: &[u8], caching: Caching) -> io::Result<()> {
+    /// Writes and syncs a journal flush, and leaves only its `cached` ranges in the page cache.
+    fn flush(&self, offset: u64, data: &[u8], cached: &[Range<usize>]) -> Result<(), FlushError> {
+        let may_cache = self.volume.file_system.reserves_room && data.len() >= CACHED_FLUSH;
+        let parts = if may_cache { parts_of(data.len(), cached) } else { Vec::new() };
+        self.write_flush(offset, data, &parts).map_err(FlushError::Write)?;
+        self.file.sync_data().map_err(FlushError::Sync)?;
+        for FlushPart { bytes, .. } in parts.iter().filter(|part| !part.is_cached) {
+            let in_file = offset + bytes.start as u64..offset + bytes.end as u64;
+            self.volume.system.evict(&self.file, &in_file);
+        }
+        Ok(())
+    }
+
+    /// Writes a flush in its `parts`, or directly if it has none, and zeros after it if they speed
+    /// up the next ones.
+    fn write_flush(&self, offset: u64, data: &[u8], parts: &[FlushPart]) -> io::Result<()> {
         let flush = offset..offset + data.len() as u64;
         let zeros = self.direct.as_ref().and_then(|direct| direct.zero_ahead.lock().flushed(flush));
-        let may_cache = self.volume.file_system.reserves_room && data.len() >= CACHED_FLUSH;
-        let is_direct = caching == Caching::Bypass || !may_cache;
-        self.write_aligned(offset, data, is_direct)?;
+        if parts.is_empty() {
+            self.write_aligned(offset, data, true)?;
+        }
+        for FlushPart { bytes, .. } in parts {
+            self.write_aligned(offset + bytes.start as u64, &data[bytes.clone()], false)?;
+        }
         let Some(zeros) = zeros else { return Ok(()) };
         let mut buffer = AlignedBuf::with_capacity(AHEAD);
         buffer.extend_zeros(usize::try_from(zeros.end - zeros.start).unwrap_or(AHEAD));
@@ -212,14 +231,10 @@ impl DiskFile for RealFile {
         &self,
         offset: u64,
         data: AlignedBuf,
-        caching: Caching,
+        cached: &[Range<usize>],
     ) -> (Result<(), FlushError>, AlignedBuf) {
-        let file = self.clone();
-        let call = move |data: &[u8]| {
-            file.write_flush(offset, data, caching).map_err(FlushError::Write)?;
-            file.file.sync_data().map_err(FlushError::Sync)
-        };
-        self.volume.flushes.run(data, call).await
+        let (file, cached) = (self.clone(), cached.to_vec());
+        self.volume.flushes.run(data, move |data| file.flush(offset, data, &cached)).await
     }
 
     async fn set_len(&self, len: u64) -> io::Result<()> {
@@ -246,6 +261,16 @@ impl DiskFile for RealFile {
 
     async fn sync(&self) -> io::Result<()> {
         self.blocking(|this| this.file.sync_data()).await
+    }
+
+    async fn evict_before(&self, end: u64) {
+        // The page that the next write continues stays, or that write would have to read it.
+        let pages = 0..end.saturating_sub(1);
+        let advise = move |this: &Self| {
+            this.volume.system.evict(&this.file, &pages);
+            Ok(())
+        };
+        let _only_advice = self.blocking(advise).await;
     }
 }
 

@@ -43,8 +43,12 @@ impl System for Linux {
     /// The advice drops only pages that are clean already, which few of a fresh write are. Without
     /// the last byte it never drops the last page, which the next write would have to read.
     fn start_write_back(&self, file: &File, bytes: &Range<u64>) {
-        if let Some(len) = NonZeroU64::new(bytes.end.saturating_sub(bytes.start + 1)) {
-            // If the advice is refused, the next sync writes these bytes.
+        self.evict(file, &(bytes.start..bytes.end.saturating_sub(1)));
+    }
+
+    fn evict(&self, file: &File, bytes: &Range<u64>) {
+        if let Some(len) = NonZeroU64::new(bytes.end.saturating_sub(bytes.start)) {
+            // If the advice is refused, the pages stay, and the next sync writes the dirty ones.
             let _ = fadvise(file, bytes.start, Some(len), Advice::DontNeed);
         }
     }

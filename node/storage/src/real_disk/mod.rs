@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use super::disk::{Disk, DiskFile, FileRange, FileWrite, OpenMode, Space};
 
 mod file;
+mod flush_parts;
 mod flush_thread;
 #[cfg(target_os = "linux")]
 mod linux;
@@ -229,7 +230,7 @@ mod tests {
 
     use super::zero_ahead::AHEAD;
     use super::*;
-    use crate::disk::{AlignedBuf, Allocation, BLOCK, Caching};
+    use crate::disk::{AlignedBuf, Allocation, BLOCK};
 
     #[tokio::test]
     async fn a_data_directory_has_one_owner() {
@@ -360,7 +361,7 @@ mod tests {
             let mut data = AlignedBuf::default();
             data.extend_from_slice(flush);
             let offset = u64::from(index) * flush.len() as u64;
-            file.write_blocks_and_sync(offset, data, Caching::Keep).await.0.unwrap();
+            file.write_blocks_and_sync(offset, data, &[]).await.0.unwrap();
         }
         let path = root.path().join("direct");
         if shows_written {
@@ -368,6 +369,26 @@ mod tests {
             assert_eq!(unwritten.start, expected.len() as u64, "only zeros reach the last blocks");
         }
         assert!(std::fs::read(path).unwrap() == expected);
+    }
+
+    #[tokio::test]
+    async fn a_flush_reads_back_whichever_of_its_parts_stay_cached() {
+        const PART: usize = 32 * BLOCK;
+        let root = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open(root.path()).unwrap();
+        let file = disk.open("direct", OpenMode::Direct).await.unwrap();
+        let reader = disk.open("direct", OpenMode::Read).await.unwrap();
+        let (outer, inner) = ([0..PART, 2 * PART..3 * PART], PART..2 * PART);
+        // The same place is written again, as in a recycled file, whose old pages are cached.
+        for (round, cached) in (0_u8..).zip([&outer[..], &[], std::slice::from_ref(&inner)]) {
+            let expected: Vec<u8> = (0..=250).cycle().skip(round.into()).take(3 * PART).collect();
+            let mut data = AlignedBuf::default();
+            data.extend_from_slice(&expected);
+            file.write_blocks_and_sync(BLOCK as u64, data, cached).await.0.unwrap();
+            assert!(reader.read_at(BLOCK as u64, 3 * PART).await.unwrap() == expected);
+            reader.evict_before(2 * PART as u64).await;
+            assert!(reader.read_at(BLOCK as u64, 3 * PART).await.unwrap() == expected);
+        }
     }
 
     #[tokio::test]
@@ -381,8 +402,7 @@ mod tests {
         for round in 1..4_u8 {
             data.clear();
             data.extend_from_slice(&[round; BLOCK]);
-            let (written, buffer) =
-                file.write_blocks_and_sync(BLOCK as u64, data, Caching::Bypass).await;
+            let (written, buffer) = file.write_blocks_and_sync(BLOCK as u64, data, &[]).await;
             written.unwrap();
             data = buffer;
             assert_eq!(reader.read_at(BLOCK as u64, 9).await.unwrap(), vec![round; 9]);

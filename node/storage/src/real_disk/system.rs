@@ -42,6 +42,9 @@ pub(super) trait System: Debug + Send + Sync {
     /// Starts to write a range of a file from the page cache to the device.
     fn start_write_back(&self, _file: &File, _bytes: &Range<u64>) {}
 
+    /// Drops the whole, clean pages of a range from the page cache.
+    fn evict(&self, _file: &File, _bytes: &Range<u64>) {}
+
     /// Reads exactly `len` bytes if that does not block.
     fn read_cached(&self, _file: &File, _offset: u64, _len: usize) -> Option<Vec<u8>> {
         None

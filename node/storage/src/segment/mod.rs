@@ -16,6 +16,7 @@
 //! | `segment_file` | a segment as one contiguous file, wherever its bodies are stored |
 //! | `folders` | creating, syncing and removing a replica's folders |
 //! | `reader` | batches by offset |
+//! | `readers` | whether consumers read the replica, so that caching pays |
 //! | `ranges` | batches by time, and as a digest |
 //! | `scan` | all batches of a segment, for compaction |
 //! | `append_time` | lookup of a record's append time |
@@ -56,6 +57,7 @@ mod pull;
 mod pull_source;
 mod ranges;
 mod reader;
+mod readers;
 mod reclaim;
 mod references;
 mod removal;

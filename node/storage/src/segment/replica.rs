@@ -89,6 +89,8 @@ pub struct ReplicaStore {
     pub(super) syncing: Arc<tokio::sync::Mutex<()>>,
     /// Held while a checkpoint changes the tables, also after its caller is cancelled.
     pub(super) changing_rows: Arc<tokio::sync::Mutex<()>>,
+    /// No consumer is expected; see [`readers`](super::readers).
+    pub(super) is_unread: AtomicBool,
     /// The last segment write failed, and the failure was logged.
     pub(crate) refused: AtomicBool,
     /// The generation of the tables that hold its rows.
@@ -126,6 +128,7 @@ impl ReplicaStore {
             naming: tokio::sync::Mutex::new(()),
             syncing: Arc::default(),
             changing_rows: Arc::default(),
+            is_unread: AtomicBool::new(false),
             refused: AtomicBool::new(false),
             filled: AtomicU64::new(0),
             holds: AtomicUsize::new(0),

@@ -251,4 +251,8 @@ impl DiskFile for SegmentFile {
         }
         self.log.sync().await
     }
+
+    async fn evict_before(&self, end: u64) {
+        self.log.evict_before(end).await;
+    }
 }

@@ -101,8 +101,12 @@ impl ReplicaStore {
             }
             file => file?,
         };
-        self.alone(&self.path(key), async move { file.sync().await }).await?;
+        let synced = Arc::clone(&file);
+        self.alone(&self.path(key), async move { synced.sync().await }).await?;
         self.mark_synced(&[due]);
+        if self.is_unread() {
+            file.evict_before(due.written).await;
+        }
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! a failing table engine, `removal` files removed while in use, `references` large batches that
 //! stay in the journal, and `reclaim` the space around them. `backlog` covers a replica that
 //! applies faster than it writes, `many_files` hundreds of segments at once, `sort` the external
-//! sort, and `swap` rewritten segments.
+//! sort, `swap` rewritten segments, and `readers` a follower that no consumer reads.
 //!
 //! Each planted bug must be found by the same search that finds nothing without it.
 
@@ -17,6 +17,7 @@ mod crash;
 mod damage;
 mod many_files;
 mod pull;
+mod readers;
 mod reclaim;
 mod references;
 mod removal;
