@@ -10,8 +10,7 @@ use waymark_client::oidc::OidcSettings;
 use waymark_console::{Console, ConsoleError, ConsoleOptions, Credentials};
 use waymark_node::config::{AuthMode, Config, TlsUse, reached_from_here};
 
-use super::runtime::run_async;
-use super::{CommandFailure, process};
+use super::{CommandFailure, process, run_async};
 
 /// Serve the web console for a cluster, until Ctrl-C.
 ///

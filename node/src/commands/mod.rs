@@ -49,15 +49,18 @@ mod probe;
 mod process;
 mod recover;
 mod results;
-mod runtime;
 mod schema;
 mod telemetry;
 mod usage;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use waymark_client::cli;
+
+/// Grace period for blocking calls that are still running when a command ends.
+const LAST_CALLS: Duration = Duration::from_secs(2);
 
 /// A replicated log cluster: topics, partitions, offsets, producers and consumers, on Raft.
 #[derive(Debug, Parser)]
@@ -162,4 +165,24 @@ pub(crate) fn run() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Runs a command on a new runtime with `threads` workers; 0 means half of the processors. A hung
+/// disk call does not block process exit, which a supervisor may be waiting for.
+fn run_async<T, E: From<CommandFailure>>(
+    threads: u32,
+    command: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
+    let runtime = runtime(threads)?;
+    let outcome = runtime.block_on(command);
+    runtime.shutdown_timeout(LAST_CALLS);
+    outcome
+}
+
+fn runtime(threads: u32) -> Result<tokio::runtime::Runtime, CommandFailure> {
+    let half = || std::thread::available_parallelism().map_or(1, |all| all.get() / 2);
+    let threads = usize::try_from(threads).ok().filter(|threads| *threads > 0).unwrap_or_else(half);
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let built = builder.worker_threads(threads.max(1)).enable_all().build();
+    built.map_err(|error| CommandFailure::because("cannot start", error))
 }

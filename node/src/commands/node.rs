@@ -16,8 +16,7 @@ use waymark_node::storage::real_disk::RealDisk;
 use waymark_node::storage::tables::SledTables;
 use waymark_proto::transport::TcpDial;
 
-use super::runtime::run_node;
-use super::{CommandFailure, address, console, defaults, process, telemetry, usage};
+use super::{CommandFailure, address, console, defaults, process, run_async, telemetry, usage};
 
 /// `EX_CONFIG` of sysexits.h: a supervisor need not start the node again before someone has changed
 /// its configuration or its data directory.
@@ -113,7 +112,7 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
     let is_json = config.log.format == "json";
     advertise_reachable_addresses(&mut config);
     config.fit_open_files(process::raise_open_files());
-    let ended: Result<(), NodeFailure> = run_node(config.node.threads, async {
+    let ended: Result<(), NodeFailure> = run_async(config.node.threads, async {
         let asked = process::asked_to_stop()?;
         let orphaned = arguments.until_stdin_closes.then(process::stdin_closed).transpose()?;
         let orphaned = OptionFuture::from(orphaned);

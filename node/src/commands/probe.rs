@@ -15,8 +15,7 @@ use waymark_client::cli::{Exit, OutputFormat};
 use waymark_node::config::reached_from_here;
 use waymark_proto::transport::{Purpose, TcpDial, channel};
 
-use super::runtime::run_async;
-use super::{CommandFailure, node};
+use super::{CommandFailure, node, run_async};
 
 /// Check the readiness or liveness of the node on this machine.
 ///

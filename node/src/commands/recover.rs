@@ -13,8 +13,7 @@ use waymark_node::node::StoppedNode;
 use waymark_node::storage::raft_record::LogId;
 use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 
-use super::runtime::run_async;
-use super::{CommandFailure, node};
+use super::{CommandFailure, node, run_async};
 
 /// Recover shards that lost a majority of their replicas from this node, which must be stopped.
 ///

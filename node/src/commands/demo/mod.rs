@@ -23,8 +23,7 @@ use std::path::{Path, PathBuf};
 
 use super::local::LocalCluster;
 use super::ports::free_ports;
-use super::runtime::run_async;
-use super::{CommandFailure, process};
+use super::{CommandFailure, process, run_async};
 use input::DemoRecords;
 use screen::Screen;
 use tally::Report;

@@ -17,8 +17,7 @@ use waymark_proto::suggested_command::{SuggestedCommand, shell_word};
 use super::cert::{JAVA, LIBRDKAFKA, PROFILE};
 use super::local::{LocalCluster, LocalNode};
 use super::ports::ports_from;
-use super::runtime::run_async;
-use super::{CommandFailure, process};
+use super::{CommandFailure, process, run_async};
 
 const DEFAULT_PORT: u16 = 7001;
 const DEFAULT_NODES: u16 = 3;
