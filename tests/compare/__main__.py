@@ -70,7 +70,7 @@ def comparison_parser() -> ArgumentParser:
     add("--rows", type=names, default=rows.NAMES, help=f"with commas: {', '.join(rows.NAMES)} (all)")
     add("--rounds", type=within(int, 1), default=3, help="turns of each system in each row (3)")
     add("--secs", type=within(float, 1), default=5, help="seconds that count in a turn; some loads scale with it (5)")
-    add("--warm-ups", type=within(int, 0), default=6, help="the most rounds of Kafka's warm-up for each row (6)")
+    add("--warm-ups", type=within(int, 0), default=15, help="the most rounds of Kafka's warm-up of a row (15)")
     return parser
 
 
