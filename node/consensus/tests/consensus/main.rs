@@ -10,6 +10,7 @@
 
 mod any_order;
 mod blind_disk;
+mod caching;
 mod cluster;
 mod comparing;
 mod formation;

@@ -226,6 +226,8 @@ impl Disk for RealDisk {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use bytes::Bytes;
 
     use super::zero_ahead::AHEAD;
@@ -389,6 +391,31 @@ mod tests {
             reader.evict_before(2 * PART as u64).await;
             assert!(reader.read_at(BLOCK as u64, 3 * PART).await.unwrap() == expected);
         }
+    }
+
+    /// Records the ranges that it is told to drop from the page cache.
+    #[derive(Debug)]
+    struct Evictions(parking_lot::Mutex<Vec<Range<u64>>>);
+
+    impl System for Evictions {
+        fn evict(&self, _file: &File, bytes: &Range<u64>) {
+            self.0.lock().push(bytes.clone());
+        }
+    }
+
+    #[tokio::test]
+    async fn the_unread_parts_of_a_flush_leave_the_page_cache() {
+        const PART: usize = 32 * BLOCK;
+        static EVICTIONS: Evictions = Evictions(parking_lot::Mutex::new(Vec::new()));
+        let root = tempfile::tempdir().unwrap();
+        let mut disk = RealDisk::open_on(root.path().into(), &EVICTIONS).unwrap();
+        disk.volume.file_system.reserves_room = true;
+        let file = disk.open("direct", OpenMode::Direct).await.unwrap();
+        let mut data = AlignedBuf::default();
+        data.extend_zeros(3 * PART);
+        let (part, second) = (PART as u64, PART..2 * PART);
+        file.write_blocks_and_sync(part, data, &[second]).await.0.unwrap();
+        assert_eq!(*EVICTIONS.0.lock(), [part..2 * part, 3 * part..4 * part]);
     }
 
     #[tokio::test]
