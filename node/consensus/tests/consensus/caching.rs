@@ -1,5 +1,7 @@
 //! Only a leader keeps large entries in memory once it has applied them.
 
+use std::cell::Cell;
+
 use tokio::time::Instant;
 use waymark_node_state::Command;
 use waymark_node_state::command::OffsetCommit;
@@ -37,19 +39,23 @@ fn nodes_that_cache(cluster: &Cluster, entry: LogId) -> Vec<u32> {
     caching.map(|(id, _)| *id).collect()
 }
 
-/// Repeats, because a follower that applies an entry before its own sync keeps it until the next.
-fn wait_until_only_the_leader_caches(cluster: &Cluster) {
+/// Returns the leader. Repeats, because a follower that applies an entry before its own sync keeps
+/// it until the next.
+fn wait_until_only_the_leader_caches(cluster: &Cluster) -> u32 {
+    let leader = Cell::new(0);
     cluster.wait("only the leader keeps an entry", |cluster| {
-        commit_large_entry(cluster)
-            .is_some_and(|entry| nodes_that_cache(cluster, entry) == [entry.leader.node.0])
+        commit_large_entry(cluster).is_some_and(|entry| {
+            leader.set(entry.leader.node.0);
+            nodes_that_cache(cluster, entry) == [leader.get()]
+        })
     });
+    leader.get()
 }
 
 #[test]
 fn followers_free_an_applied_entry_until_they_lead() {
     let mut cluster = Cluster::running(3, options());
-    wait_until_only_the_leader_caches(&cluster);
-    let leader = commit_large_entry(&cluster).map_or(1, |entry| entry.leader.node.0);
-    cluster.kill(leader);
-    wait_until_only_the_leader_caches(&cluster);
+    let first_leader = wait_until_only_the_leader_caches(&cluster);
+    cluster.kill(first_leader);
+    assert_ne!(wait_until_only_the_leader_caches(&cluster), first_leader);
 }
