@@ -1,7 +1,5 @@
 //! Only a leader keeps large entries in memory once it has applied them.
 
-use std::cell::Cell;
-
 use tokio::time::Instant;
 use waymark_node_state::Command;
 use waymark_node_state::command::OffsetCommit;
@@ -42,14 +40,14 @@ fn nodes_that_cache(cluster: &Cluster, entry: LogId) -> Vec<u32> {
 /// Returns the leader. Repeats, because a follower that applies an entry before its own sync keeps
 /// it until the next.
 fn wait_until_only_the_leader_caches(cluster: &Cluster) -> u32 {
-    let leader = Cell::new(0);
+    let mut leader = 0;
     cluster.wait("only the leader keeps an entry", |cluster| {
         commit_large_entry(cluster).is_some_and(|entry| {
-            leader.set(entry.leader.node.0);
-            nodes_that_cache(cluster, entry) == [leader.get()]
+            leader = entry.leader.node.0;
+            nodes_that_cache(cluster, entry) == [leader]
         })
     });
-    leader.get()
+    leader
 }
 
 #[test]
