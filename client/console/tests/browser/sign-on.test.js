@@ -8,6 +8,7 @@ import { request as forward } from 'node:http';
 import { createServer } from 'node:https';
 import { join } from 'node:path';
 import { after, beforeEach, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { button, checkAccessibility, dialogOf, field, open, rowsOf, sees, show } from './browser.js';
 import { Cluster, eventually, freePort } from './cluster.js';
 import { MARKUP, RESOURCE, TestProvider, enterAccount } from './provider.js';
@@ -29,14 +30,17 @@ const cluster = await Cluster.start({
   },
 });
 
-/** The requests that the proxy has passed on, and the node to which it sends those of a route. */
-const traffic = { count: 0, pinned: /** @type {Record<string, number>} */ ({ 'sign-on': 1, 'sign-on-answer': 2 }) };
+/** The requests that the proxy has passed on, how long it holds the answer to a renewal, and the node to which it sends those of a route. */
+const traffic = { count: 0, renewalDelayMs: 0, pinned: /** @type {Record<string, number>} */ ({ 'sign-on': 1, 'sign-on-answer': 2 }) };
 const proxy = createServer({ ...provider.certificate(), maxHeaderSize: 1 << 16 }, (request, response) => {
   const path = request.url?.slice(PREFIX.length + 1) ?? '';
   traffic.count += 1;
   const url = new URL(cluster.url(traffic.pinned[path.replace('api/v1/', '')] ?? (traffic.count % 2) + 1) + path);
   const headers = { ...request.headers, host: url.host, 'x-forwarded-for': `198.51.100.1, ${BROWSER}` };
-  const onward = forward(url, { method: request.method, headers, maxHeaderSize: 1 << 16 }, (answer) => answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers)));
+  const onward = forward(url, { method: request.method, headers, maxHeaderSize: 1 << 16 }, async (answer) => {
+    if (path === 'api/v1/renewal') await sleep(traffic.renewalDelayMs);
+    answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers));
+  });
   request.pipe(onward.on('error', () => response.destroy()));
   response.on('close', () => onward.destroy());
 });
@@ -46,7 +50,10 @@ after(() => {
   provider.stop();
   cluster.stop();
 });
-beforeEach(() => provider.reset());
+beforeEach(() => {
+  provider.reset();
+  traffic.renewalDelayMs = 0;
+});
 
 /** @param {number} count */
 const manyGroups = (count) => Array.from({ length: count }, (_, number) => `department-of-things-${number}`);
@@ -136,6 +143,16 @@ test('a provider that is down is named, and ends a login only with its token', a
   await late.route('**/sign-on-answer', (route) => ((provider.behaviour.isDown = true), route.continue()));
   await enterAccount(late, 'ann');
   await isRefused(late, /is unavailable: it answers 502/);
+  await isRefused(tab, /login has ended, because the provider at .* is unavailable/);
+});
+
+test('a token that expires just after a failed renewal still ends the login with the cause', async () => {
+  provider.behaviour.seconds = 12;
+  const tab = await signIn('ann');
+  await sees(tab, 'sales.orders');
+  provider.behaviour.isDown = true;
+  // A renewal is due in the last third of the token's life.
+  traffic.renewalDelayMs = 4000;
   await isRefused(tab, /login has ended, because the provider at .* is unavailable/);
 });
 
