@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, TestCaseResult, TestRunner};
+use proptest::test_runner::{Config, TestCaseResult, TestError, TestRunner};
 use waymark_proto::ids::{ShardId, TopicPartition};
 
 pub(crate) mod arbitrary;
@@ -88,6 +88,17 @@ fn commits_of_a_member_never_go_back(sequences: Vec<i64>) -> TestCaseResult {
 
 fn runner() -> TestRunner {
     TestRunner::new(Config { failure_persistence: None, ..Config::default() })
+}
+
+/// Searches for a case that shows a planted bug. It stops at the first, so it can afford to try so
+/// many that chance never hides the bug.
+pub(crate) fn some_case_fails<S: Strategy>(
+    cases: &S,
+    check: impl Fn(S::Value) -> TestCaseResult,
+) -> bool {
+    let config =
+        Config { failure_persistence: None, max_shrink_iters: 0, ..Config::with_cases(10_000) };
+    matches!(TestRunner::new(config).run(cases, check), Err(TestError::Fail(..)))
 }
 
 #[test]
@@ -250,34 +261,34 @@ mod planted_bugs {
     fn appending_a_repeat_again_is_caught() {
         let _bug = mutants::plant("dup-appends");
         let logs = arbitrary::log(arbitrary::produce());
-        assert!(runner().run(&logs, appends_are_once_and_in_order).is_err());
+        assert!(some_case_fails(&logs, appends_are_once_and_in_order));
     }
 
     #[test]
     fn using_an_offset_twice_is_caught() {
         let _bug = mutants::plant("offset-reused");
         let logs = arbitrary::log(arbitrary::produce());
-        assert!(runner().run(&logs, appends_are_once_and_in_order).is_err());
+        assert!(some_case_fails(&logs, appends_are_once_and_in_order));
     }
 
     #[test]
     fn letting_an_epoch_begin_anywhere_is_caught() {
         let _bug = mutants::plant("epoch-from-zero-skipped");
         let logs = arbitrary::log(arbitrary::produce());
-        assert!(runner().run(&logs, appends_are_once_and_in_order).is_err());
+        assert!(some_case_fails(&logs, appends_are_once_and_in_order));
     }
 
     #[test]
     fn opening_a_closed_topic_late_is_caught() {
         let _bug = mutants::plant("late-open-reopens");
         let logs = arbitrary::log(arbitrary::command());
-        assert!(runner().run(&logs, closed_topics_stay_closed).is_err());
+        assert!(some_case_fails(&logs, closed_topics_stay_closed));
     }
 
     #[test]
     fn letting_a_late_commit_win_is_caught() {
         let _bug = mutants::plant("superseded-ignored");
         let sequences = prop::collection::vec(1_i64..9, 0..20);
-        assert!(runner().run(&sequences, commits_of_a_member_never_go_back).is_err());
+        assert!(some_case_fails(&sequences, commits_of_a_member_never_go_back));
     }
 }

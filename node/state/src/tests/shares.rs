@@ -6,7 +6,7 @@ use std::ops::Range;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseResult;
-use waymark_node_base::mutants::holds_unless;
+use waymark_node_base::mutants::{holds_unless, plant};
 use waymark_proto::ids::{PartitionId, ShardId, TopicPartition};
 
 use super::arbitrary::topic;
@@ -228,9 +228,8 @@ fn a_share_partition_agrees_with_a_model_of_each_record() {
     ];
     let logs = vec(step, 0..30);
     super::runner().run(&logs, agrees_with_the_model).unwrap();
-    holds_unless("skipped-range-finished", || {
-        super::runner().run(&logs, agrees_with_the_model).is_ok()
-    });
+    let _bug = plant("skipped-range-finished");
+    assert!(super::some_case_fails(&logs, agrees_with_the_model));
 }
 
 #[test]

@@ -507,7 +507,7 @@ mod planted_bugs {
 
     fn is_caught(bug: &'static str) {
         let _bug = mutants::plant(bug);
-        assert!(runner().run(&lives(), a_life_keeps_every_promise).is_err(), "{bug}");
+        assert!(crate::tests::some_case_fails(&lives(), a_life_keeps_every_promise), "{bug}");
     }
 
     #[test]

@@ -153,5 +153,5 @@ fn kafkas_assignors_give_every_subscribed_partition_to_a_subscriber() {
 #[test]
 fn forgetting_who_owns_what_is_caught() {
     let _bug = mutants::plant("sticky-forgets-owners");
-    assert!(runner(1_000).run(&small(), |group| nothing_is_better(&group)).is_err());
+    assert!(crate::tests::some_case_fails(&small(), |group| nothing_is_better(&group)));
 }

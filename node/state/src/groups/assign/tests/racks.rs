@@ -2,7 +2,7 @@
 
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
-use proptest::test_runner::{Config, TestCaseResult, TestRunner};
+use proptest::test_runner::TestCaseResult;
 use waymark_node_base::mutants;
 
 use super::super::{Locality, PartitionRacks, assign_by_rack};
@@ -119,8 +119,7 @@ proptest! {
 #[test]
 fn an_assignor_that_ignores_racks_is_caught() {
     let _bug = mutants::plant("assignor-ignores-racks");
-    let config = Config { failure_persistence: None, max_shrink_iters: 0, ..Config::default() };
-    assert!(TestRunner::new(config).run(&small_group(), |scene| sticky_is_best(&scene)).is_err());
+    assert!(crate::tests::some_case_fails(&small_group(), |scene| sticky_is_best(&scene)));
 }
 
 /// Builds 300 members in three racks, and 30 topics of 300 partitions with these racks.
