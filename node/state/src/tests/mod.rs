@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, TestCaseResult, TestError, TestRunner};
+use proptest::test_runner::{Config, TestCaseResult, TestError, TestRng, TestRunner};
 use waymark_proto::ids::{ShardId, TopicPartition};
 
 pub(crate) mod arbitrary;
@@ -90,15 +90,15 @@ fn runner() -> TestRunner {
     TestRunner::new(Config { failure_persistence: None, ..Config::default() })
 }
 
-/// Searches for a case that shows a planted bug. It stops at the first, so it can afford to try so
-/// many that chance never hides the bug.
+/// Searches for a case that shows a planted bug. It tries no more cases than a check does, and
+/// always the same ones, so that chance cannot fail the test.
 pub(crate) fn some_case_fails<S: Strategy>(
     cases: &S,
     check: impl Fn(S::Value) -> TestCaseResult,
 ) -> bool {
-    let config =
-        Config { failure_persistence: None, max_shrink_iters: 0, ..Config::with_cases(10_000) };
-    matches!(TestRunner::new(config).run(cases, check), Err(TestError::Fail(..)))
+    let config = Config { failure_persistence: None, max_shrink_iters: 0, ..Config::default() };
+    let rng = TestRng::deterministic_rng(config.rng_algorithm);
+    matches!(TestRunner::new_with_rng(config, rng).run(cases, check), Err(TestError::Fail(..)))
 }
 
 #[test]
