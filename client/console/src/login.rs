@@ -216,6 +216,13 @@ impl Logins {
         self.active.borrow_mut().retain(|it| !self.is_sent(it, headers));
     }
 
+    /// Ends a login whose password or token is no longer taken, and returns the cause.
+    pub(crate) async fn end_refused(&self, headers: &HeaderMap, refusal: ApiError) -> ApiError {
+        self.log_out(headers);
+        let Some(sign_on) = &self.sign_on else { return refusal };
+        sign_on.failed_renewal(headers).await.unwrap_or(refusal)
+    }
+
     pub(crate) fn forget(&self, login: &SealedLogin) {
         self.active.borrow_mut().retain(|known| !known.key.is_of(login));
     }

@@ -88,13 +88,13 @@ impl Routes {
     pub(crate) async fn answer(&self, request: Request<Incoming>, peer: IpAddr) -> HttpResponse {
         let (head, body) = request.into_parts();
         let from = self.proxies.browser(peer, &head.headers);
-        let mut response = self.route(&head, body, from).await.unwrap_or_else(|error| {
-            // The cluster no longer takes the password.
-            if error.status == StatusCode::UNAUTHORIZED {
-                self.logins.log_out(&head.headers);
+        let mut response = match self.route(&head, body, from).await {
+            Ok(response) => response,
+            Err(error) if error.status == StatusCode::UNAUTHORIZED => {
+                Box::pin(self.logins.end_refused(&head.headers, error)).await.response()
             }
-            error.response()
-        });
+            Err(error) => error.response(),
+        };
         let headers = response.headers_mut();
         for (name, value) in HEADERS {
             headers.insert(name, HeaderValue::from_static(value));

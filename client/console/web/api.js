@@ -34,8 +34,6 @@ const withBody = (body) => ({ method: 'POST', headers: { 'content-type': 'applic
 
 /** The server has done nothing, because the token of a sign-on must be renewed first. */
 const RENEWAL_DUE = 428;
-/** While the provider is down, a renewal keeps the old token. That may expire before the request goes again. */
-const MOST_RENEWALS = 2;
 
 /** @param {string} route @param {RequestInit} init */
 const send = (route, init) => fetch(`api/v1/${route}`, init).catch(() => null);
@@ -52,13 +50,11 @@ async function sendRenewing(route, init) {
   // Browsers have no locks without HTTPS or loopback, and there no sign-on either.
   if (!navigator.locks) return send(route, init);
   if (route === 'logout') return sendInTurn(route);
-  for (let renewals = 0; renewals < MOST_RENEWALS; renewals += 1) {
-    const response = await send(route, { ...init, headers: { ...init.headers, 'waymark-renews': 'true' } });
-    if (response?.status !== RENEWAL_DUE) return response;
-    const renewal = await sendInTurn('renewal');
-    if (renewal?.status === 401) updateSite({ loginFailure: await renewal.json().catch(() => null) });
-    else if (!renewal?.ok) return renewal;
-  }
+  const response = await send(route, { ...init, headers: { ...init.headers, 'waymark-renews': 'true' } });
+  if (response?.status !== RENEWAL_DUE) return response;
+  const renewal = await sendInTurn('renewal');
+  if (renewal?.status === 401) updateSite({ loginFailure: await renewal.json().catch(() => null) });
+  else if (!renewal?.ok) return renewal;
   return send(route, init);
 }
 

@@ -40,6 +40,8 @@ pub(crate) struct SealedLogin {
     pub(crate) id: String,
     pub(super) began_ms: i64,
     pub(crate) tokens: OidcTokens,
+    /// Why the last attempt has not renewed these tokens.
+    pub(super) renewal_failure: Option<String>,
 }
 
 impl SealedLogin {
@@ -149,7 +151,7 @@ mod tests {
     fn login(token_bytes: usize) -> SealedLogin {
         let access_token = "a".repeat(token_bytes);
         let tokens = json!({ "access_token": access_token, "renew_at_ms": 1, "expires_at_ms": 2 });
-        SealedLogin { id: "i".into(), began_ms: 0, tokens: serde_json::from_value(tokens).unwrap() }
+        serde_json::from_value(json!({ "id": "i", "began_ms": 0, "tokens": tokens })).unwrap()
     }
 
     #[test]

@@ -66,6 +66,10 @@ impl From<OidcError> for ApiError {
     }
 }
 
+fn ended(cause: &str) -> ApiError {
+    ApiError::unauthenticated(format!("the login has ended, because {cause}"))
+}
+
 impl SignOn {
     pub(crate) fn new(settings: OidcSettings) -> Self {
         let cookies = SignOnCookies::of(&settings);
@@ -131,7 +135,7 @@ impl SignOn {
         let (tokens, id_token) = self.provider().await?.redeem(&grant).await?;
         let now_ms = SystemClock.now_ms();
         check_id_token(id_token.as_deref(), &pending, &self.settings, now_ms)?;
-        Ok(SealedLogin { id: random_secret(), began_ms: now_ms, tokens })
+        Ok(SealedLogin { id: random_secret(), began_ms: now_ms, tokens, renewal_failure: None })
     }
 
     /// Returns the cookies with which the browser keeps a login.
@@ -189,18 +193,22 @@ impl SignOn {
         let key = self.key().await?;
         let renewed = async { ApiResult::Ok(self.provider().await?.renew(&login.tokens).await?) };
         match (renewed.await, SystemClock.now_ms()) {
-            (Ok(tokens), _) => login.tokens = tokens,
+            (Ok(tokens), _) => login = SealedLogin { tokens, renewal_failure: None, ..login },
             (Err(error), now_ms)
                 if error.status.is_server_error() && !login.tokens.has_expired(now_ms) =>
             {
                 login.tokens.postpone(now_ms);
+                login.renewal_failure = Some(error.message);
             }
-            (Err(error), _) => {
-                let why = format!("the login has ended, because {}", error.message);
-                return Err(ApiError::unauthenticated(why));
-            }
+            (Err(error), _) => return Err(ended(&error.message)),
         }
         self.cookies.keep(&login, &key, headers)
+    }
+
+    /// Returns the error for a refused token that the provider has failed to renew. The nodes judge
+    /// by the token's claims, so they may refuse it before the console sees it expire.
+    pub(crate) async fn failed_renewal(&self, headers: &HeaderMap) -> Option<ApiError> {
+        self.sent(headers).await.ok()??.renewal_failure.as_deref().map(ended)
     }
 
     /// Makes sure that no copy of the cookies outlasts its access token.

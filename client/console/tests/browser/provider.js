@@ -23,7 +23,7 @@ const LOGIN_PAGE = '<form method="post"><label>Account<input name="account"></la
 export const MARKUP = '<img src=x onerror=alert(1)>';
 
 /** What a test may change, until `reset`. */
-const usual = () => ({ seconds: 600, audience: 'waymark', format: /** @type {'jwt' | 'opaque'} */ ('jwt'), isDown: false, delayMs: 0 });
+const usual = () => ({ seconds: 600, audience: 'waymark', format: /** @type {'jwt' | 'opaque'} */ ('jwt'), isDown: false, delayMs: 0, secondsBehind: 0 });
 
 export class TestProvider {
   folder = mkdtempSync(join(tmpdir(), 'waymark-provider-'));
@@ -99,6 +99,14 @@ export class TestProvider {
       ttl: { AccessToken: () => this.behaviour.seconds, DeviceCode: hour, Grant: hour, IdToken: hour, Interaction: hour, RefreshToken: hour, Session: hour },
       findAccount: (_, accountId) => (this.groups.has(accountId) ? { accountId, claims: () => ({ sub: accountId }) } : undefined),
       extraTokenClaims: (_, token) => ({ groups: this.groups.get('accountId' in token ? token.accountId : '') }),
+      formats: {
+        customizers: {
+          jwt: (_context, _token, jwt) => {
+            for (const claim of ['iat', 'exp']) jwt.payload[claim] = Number(jwt.payload[claim]) - this.behaviour.secondsBehind;
+            return jwt;
+          },
+        },
+      },
       features: {
         devInteractions: { enabled: false },
         deviceFlow: { enabled: true },

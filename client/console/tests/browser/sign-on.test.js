@@ -8,7 +8,6 @@ import { request as forward } from 'node:http';
 import { createServer } from 'node:https';
 import { join } from 'node:path';
 import { after, beforeEach, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { button, checkAccessibility, dialogOf, field, open, rowsOf, sees, show } from './browser.js';
 import { Cluster, eventually, freePort } from './cluster.js';
 import { MARKUP, RESOURCE, TestProvider, enterAccount } from './provider.js';
@@ -17,6 +16,8 @@ import { MARKUP, RESOURCE, TestProvider, enterAccount } from './provider.js';
 
 const [PREFIX, BROWSER, SIGN_IN] = ['/tools/waymark', '192.0.2.7', 'Sign in with single sign-on'];
 const PARAMETERS = `resource=${RESOURCE}&prompt=consent`;
+/** A request that the console lets pass has a third of this, less a second, to reach a node. */
+const SHORT_LIFE_SECONDS = 12;
 const port = await freePort();
 // For the browser, `localhost` and the provider's 127.0.0.1 are different sites.
 const PAGE = `https://localhost:${port}${PREFIX}/`;
@@ -30,17 +31,14 @@ const cluster = await Cluster.start({
   },
 });
 
-/** The requests that the proxy has passed on, how long it holds the answer to a renewal, and the node to which it sends those of a route. */
-const traffic = { count: 0, renewalDelayMs: 0, pinned: /** @type {Record<string, number>} */ ({ 'sign-on': 1, 'sign-on-answer': 2 }) };
+/** The requests that the proxy has passed on, and the node to which it sends those of a route. */
+const traffic = { count: 0, pinned: /** @type {Record<string, number>} */ ({ 'sign-on': 1, 'sign-on-answer': 2 }) };
 const proxy = createServer({ ...provider.certificate(), maxHeaderSize: 1 << 16 }, (request, response) => {
   const path = request.url?.slice(PREFIX.length + 1) ?? '';
   traffic.count += 1;
   const url = new URL(cluster.url(traffic.pinned[path.replace('api/v1/', '')] ?? (traffic.count % 2) + 1) + path);
   const headers = { ...request.headers, host: url.host, 'x-forwarded-for': `198.51.100.1, ${BROWSER}` };
-  const onward = forward(url, { method: request.method, headers, maxHeaderSize: 1 << 16 }, async (answer) => {
-    if (path === 'api/v1/renewal') await sleep(traffic.renewalDelayMs);
-    answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers));
-  });
+  const onward = forward(url, { method: request.method, headers, maxHeaderSize: 1 << 16 }, (answer) => answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers)));
   request.pipe(onward.on('error', () => response.destroy()));
   response.on('close', () => onward.destroy());
 });
@@ -50,10 +48,7 @@ after(() => {
   provider.stop();
   cluster.stop();
 });
-beforeEach(() => {
-  provider.reset();
-  traffic.renewalDelayMs = 0;
-});
+beforeEach(() => provider.reset());
 
 /** @param {number} count */
 const manyGroups = (count) => Array.from({ length: count }, (_, number) => `department-of-things-${number}`);
@@ -121,7 +116,7 @@ test('each user sees just the topics of a team, at every node, and works with th
 });
 
 test('two tabs renew the token in turn, and the login ends when the provider refuses', async () => {
-  provider.behaviour.seconds = 6;
+  provider.behaviour.seconds = SHORT_LIFE_SECONDS;
   provider.behaviour.delayMs = 1000;
   const first = await signIn('eve');
   await sees(first, 'sales.orders');
@@ -137,7 +132,7 @@ test('two tabs renew the token in turn, and the login ends when the provider ref
 });
 
 test('a provider that is down is named, and ends a login only with its token', async () => {
-  provider.behaviour.seconds = 6;
+  provider.behaviour.seconds = SHORT_LIFE_SECONDS;
   const [tab, late] = [await signIn('ann'), await begin()];
   await sees(tab, 'sales.orders');
   await late.route('**/sign-on-answer', (route) => ((provider.behaviour.isDown = true), route.continue()));
@@ -146,13 +141,12 @@ test('a provider that is down is named, and ends a login only with its token', a
   await isRefused(tab, /login has ended, because the provider at .* is unavailable/);
 });
 
-test('a token that expires just after a failed renewal still ends the login with the cause', async () => {
-  provider.behaviour.seconds = 12;
+test('a provider that is down is named also if the nodes see the token expire before the console does', async () => {
+  // The renewal is due after 20 s, and the nodes refuse the token after 26 s.
+  Object.assign(provider.behaviour, { seconds: 30, secondsBehind: 4 });
   const tab = await signIn('ann');
   await sees(tab, 'sales.orders');
   provider.behaviour.isDown = true;
-  // A renewal is due in the last third of the token's life.
-  traffic.renewalDelayMs = 4000;
   await isRefused(tab, /login has ended, because the provider at .* is unavailable/);
 });
 
