@@ -103,7 +103,6 @@ export class TestProvider {
         customizers: {
           jwt: (_context, _token, jwt) => {
             for (const claim of ['iat', 'exp']) jwt.payload[claim] = Number(jwt.payload[claim]) - this.behaviour.secondsBehind;
-            return jwt;
           },
         },
       },
