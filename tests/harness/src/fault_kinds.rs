@@ -11,6 +11,8 @@ use crate::swarm::FaultClass;
 pub(crate) enum FaultKind {
     /// Processes die, or machines lose power.
     Down,
+    /// A disk loses power at a crash point, and fails every call until its node ends.
+    CrashPoint,
     /// Links are cut or slow, calls fail, or a process is paused.
     Cut,
     /// Disks fail writes or syncs.
@@ -71,8 +73,8 @@ fn of_class(class: FaultClass) -> &'static [FaultKind] {
         FaultClass::Crash
         | FaultClass::PowerLoss
         | FaultClass::PowerLossMany
-        | FaultClass::CrashLoop
-        | FaultClass::CrashPoint => &[FaultKind::Down],
+        | FaultClass::CrashLoop => &[FaultKind::Down],
+        FaultClass::CrashPoint => &[FaultKind::Down, FaultKind::CrashPoint],
         FaultClass::WritesFail
         | FaultClass::SyncsFail
         | FaultClass::SomeWritesFail

@@ -245,8 +245,8 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
         "waymark_node_storage::journal::recycle",
         &[expected(
             "cannot be read, keeping its file",
-            &[FaultKind::JournalRots, FaultKind::ReadsFail],
-            "journals rot, and disks fail reads",
+            &[FaultKind::JournalRots, FaultKind::ReadsFail, FaultKind::CrashPoint],
+            "journals rot, and disks fail reads, also once their power is gone",
         )],
     ),
     (

@@ -86,6 +86,8 @@ fn is_expected(target: &str, text: &str, fault_kinds: &BTreeSet<FaultKind>) -> b
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenarios::profile::Profile;
+    use crate::swarm::FaultClass;
 
     #[test]
     fn an_error_of_anybody_and_a_warning_of_ours_needs_a_reason() {
@@ -111,5 +113,16 @@ mod tests {
         assert!(damaged(&[FaultKind::Down, FaultKind::JournalRots]));
         assert!(!damaged(&[]), "in a calm run");
         assert!(!damaged(&[FaultKind::Down, FaultKind::DiskFails]), "a torn tail is no damage");
+    }
+
+    #[test]
+    fn a_crash_point_explains_an_unreadable_journal_entry_and_a_plain_crash_does_not() {
+        let is_explained = |class: FaultClass| {
+            let plan = Plan { only: [class].into(), ..Plan::new(Profile::Swarm, 1) };
+            let line = "a live journal entry cannot be read, keeping its file";
+            is_expected("waymark_node_storage::journal::recycle", line, &fault_kinds::of(&plan))
+        };
+        assert!(is_explained(FaultClass::CrashPoint));
+        assert!(!is_explained(FaultClass::Crash));
     }
 }

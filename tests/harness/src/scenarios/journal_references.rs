@@ -22,7 +22,12 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     description: "Segments refer to journal files. The power is cut after a link, a sync of rows, \
         a punch and a removal of rows. Rows and bodies rot, and `.refs` files and links disappear. \
         The run fails if one of these cannot be done.",
-    fault_kinds: &[FaultKind::Down, FaultKind::RecordsRot, FaultKind::Retention],
+    fault_kinds: &[
+        FaultKind::Down,
+        FaultKind::CrashPoint,
+        FaultKind::RecordsRot,
+        FaultKind::Retention,
+    ],
     prepare: |cluster, _| cluster.with_references(),
     must_reach: STATES_OF_REFERENCES,
     ..Scenario::of(Steps::Fixed(run))
