@@ -3,8 +3,8 @@
 # Then shows with the first release faults that were mended since.
 # upgrade.sh [FOLDER]: builds those programs in FOLDER (about 5 GB; kept if named, so that the next run is short). Needs git.
 set -eu
-# The commits of 0.1.0, 0.2.0 and 0.3.0.
-releases=(4986300 055fb0d3 78b3cfb9)
+# The commits of 0.1.0 to 0.4.0.
+releases=(4986300 055fb0d3 78b3cfb9 bbc98693)
 cd "$(dirname "$0")/.."
 folder=${1:-$(mktemp -d)}
 [ $# -gt 0 ] || trap 'rm -rf "$folder"' EXIT
