@@ -51,11 +51,13 @@ pub enum Feature {
     TieredStorage,
     /// Roles, owners, limits, old passwords, revoked certificates and the audit topic.
     Teams,
+    /// Shards remember damage in the bucket, and an operator can repair a bundle (S36).
+    BundleRepair,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 21] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -76,6 +78,7 @@ impl Feature {
         Self::ShareGroups,
         Self::TieredStorage,
         Self::Teams,
+        Self::BundleRepair,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -102,6 +105,7 @@ impl Feature {
             Self::ShareGroups => "share-groups",
             Self::TieredStorage => "tiered-storage",
             Self::Teams => "teams",
+            Self::BundleRepair => "bundle-repair",
         }
     }
 
@@ -143,6 +147,7 @@ impl Feature {
             Self::Teams => {
                 "the cluster stores roles, owners, limits and revoked certificates, and may keep an audit topic"
             }
+            Self::BundleRepair => "damage in the bucket is remembered, and can be repaired",
         }
     }
 

@@ -4,6 +4,7 @@ use super::access::{AccessChange, Acl};
 use super::command::{CatalogCommand, Command, PartitionRole, TopologyChange};
 use super::feature::{Feature, Features};
 use super::groups::GroupChange;
+use super::tiering::TieringStep;
 use super::topic_config::KeySet;
 
 impl Command {
@@ -17,7 +18,7 @@ impl Command {
             Self::Compaction(_) => return Some(Feature::Compaction),
             Self::Share(_) => return Some(Feature::ShareGroups),
             Self::Mirror(_) => return Some(Feature::Mirror),
-            Self::Tiering(_) => return Some(Feature::TieredStorage),
+            Self::Tiering(entry) => return Some(entry.step.feature()),
             Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
                 if settings.tiering.is_some() =>
             {
@@ -82,6 +83,18 @@ impl GroupChange {
             | Self::Delete
             | Self::AnnounceExpiry { .. }
             | Self::Expire => None,
+        }
+    }
+}
+
+impl TieringStep {
+    fn feature(&self) -> Feature {
+        match self {
+            Self::MarkDamage { .. } | Self::RepairBundle { .. } => Feature::BundleRepair,
+            Self::SealSegment { .. }
+            | Self::Offload { .. }
+            | Self::ReplaceBundles { .. }
+            | Self::Fence => Feature::TieredStorage,
         }
     }
 }

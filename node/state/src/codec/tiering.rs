@@ -1,8 +1,12 @@
 //! The stored form of tiering's settings, bundles and entries.
 
 use bytes::Bytes;
-use waymark_proto::stored::tiering_entry::{Fence, Offload, ReplaceBundles, SealSegment, Step};
-use waymark_proto::stored::{self, StoredBucketClaim, StoredBundle, stored_command::Kind};
+use waymark_proto::stored::tiering_entry::{
+    Fence, MarkDamage, Offload, RepairBundle, ReplaceBundles, SealSegment, Step,
+};
+use waymark_proto::stored::{
+    self, StoredBucketClaim, StoredBundle, StoredOffsetRange, stored_command::Kind,
+};
 
 use super::DecodeError;
 use super::values::{topic_bytes, topic_partition};
@@ -61,6 +65,11 @@ pub(super) fn claim_bucket(stored: stored::ClaimBucketEntry) -> CatalogCommand {
 }
 
 pub(super) fn to_stored(TieringEntry { at, step }: &TieringEntry) -> Kind {
+    // An older program stops at an unknown kind, but would skip an unknown step.
+    let kind = match step {
+        TieringStep::MarkDamage { .. } | TieringStep::RepairBundle { .. } => Kind::BundleRepair,
+        _ => Kind::Tiering,
+    };
     let step = match *step {
         TieringStep::SealSegment { below } => {
             Step::SealSegment(SealSegment { below_offset: below })
@@ -73,9 +82,17 @@ pub(super) fn to_stored(TieringEntry { at, step }: &TieringEntry) -> Kind {
             Step::ReplaceBundles(ReplaceBundles { revision, compaction_revision, bundle })
         }
         TieringStep::Fence => Step::Fence(Fence {}),
+        TieringStep::MarkDamage { generation, base_offset, next_offset, is_damaged } => {
+            let offsets = Some(StoredOffsetRange { base_offset, next_offset });
+            Step::MarkDamage(MarkDamage { generation, offsets, is_damaged })
+        }
+        TieringStep::RepairBundle { revision, bundle, adds_marker } => {
+            let bundle = Some(stored_bundle(&bundle));
+            Step::RepairBundle(RepairBundle { revision, bundle, adds_marker })
+        }
     };
     let (topic_id, partition) = (topic_bytes(at.topic), at.partition.0);
-    Kind::Tiering(stored::TieringEntry { topic_id, partition, step: Some(step) })
+    kind(stored::TieringEntry { topic_id, partition, step: Some(step) })
 }
 
 pub(super) fn entry(stored: stored::TieringEntry) -> Result<TieringEntry, DecodeError> {
@@ -90,6 +107,15 @@ pub(super) fn entry(stored: stored::TieringEntry) -> Result<TieringEntry, Decode
             bundle: bundle(replace.bundle)?,
         },
         Step::Fence(_) => TieringStep::Fence,
+        Step::MarkDamage(MarkDamage { generation, offsets, is_damaged }) => {
+            let StoredOffsetRange { base_offset, next_offset } = offsets.unwrap_or_default();
+            TieringStep::MarkDamage { generation, base_offset, next_offset, is_damaged }
+        }
+        Step::RepairBundle(repair) => TieringStep::RepairBundle {
+            revision: repair.revision,
+            bundle: bundle(repair.bundle)?,
+            adds_marker: repair.adds_marker,
+        },
     };
     Ok(TieringEntry { at: topic_partition(&stored.topic_id, stored.partition)?, step })
 }

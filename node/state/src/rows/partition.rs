@@ -96,17 +96,28 @@ fn to_stored(partition: &Partition) -> PartitionRow {
         compaction: partition.compaction.as_deref().map(compaction::to_stored),
         transactions: partition.transactions.as_deref().map(partition_transactions::to_stored),
         mirror: partition.mirror.as_deref().map(stored_progress),
-        remote: partition.remote.as_deref().map(|remote| stored::RemoteLogRow {
-            revision: remote.revision,
-            local_start_offset: remote.local_start,
-        }),
+        remote: partition.remote.as_deref().map(remote_log_row),
+    }
+}
+
+fn remote_log_row(remote: &RemoteLog) -> stored::RemoteLogRow {
+    let damaged = remote.damaged.iter().map(|offsets| stored::StoredOffsetRange {
+        base_offset: offsets.start,
+        next_offset: offsets.end,
+    });
+    stored::RemoteLogRow {
+        revision: remote.revision,
+        local_start_offset: remote.local_start,
+        damaged: damaged.collect(),
     }
 }
 
 fn remote_log(row: stored::RemoteLogRow) -> RemoteLog {
+    let damaged = row.damaged.into_iter().map(|offsets| offsets.base_offset..offsets.next_offset);
     RemoteLog {
         revision: row.revision,
         local_start: row.local_start_offset,
+        damaged: damaged.filter(|offsets| !offsets.is_empty()).collect(),
         ..RemoteLog::default()
     }
 }
@@ -115,7 +126,7 @@ pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Res
     let at = read_key(FAMILY, key, KeyReader::partition)?;
     let message: PartitionRow = read(FAMILY, value)?;
     let (log_start, next_offset) = (message.log_start_offset, message.next_offset);
-    let local_start = message.remote.map_or(0, |remote| remote.local_start_offset);
+    let local_start = message.remote.as_ref().map_or(0, |remote| remote.local_start_offset);
     if log_start < 0 || log_start.max(local_start) > next_offset {
         let what = "the log start lies between 0 and the next offset";
         return Err(RowError::Impossible { family: FAMILY, what });

@@ -20,11 +20,22 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         let (upload, bytes) = (UploadId([id; 16]), u64::from(id));
         Bundle { base_offset, next_offset, bytes, upload, chunks: 1, ..Bundle::default() }
     });
-    let step = (0..6, 0_u64..3, 0_u64..3, bundle).prop_map(
+    let step = (0..8, 0_u64..3, 0_u64..3, bundle).prop_map(
         |(kind, revision, compaction_revision, bundle)| match kind {
             0 => TieringStep::Fence,
             1 => TieringStep::SealSegment { below: bundle.next_offset },
             2 => TieringStep::ReplaceBundles { revision, compaction_revision, bundle },
+            3 => TieringStep::RepairBundle {
+                revision,
+                bundle,
+                adds_marker: compaction_revision == 0,
+            },
+            4 => TieringStep::MarkDamage {
+                generation: bundle.bytes % 32,
+                base_offset: bundle.base_offset,
+                next_offset: bundle.next_offset,
+                is_damaged: revision > 0,
+            },
             _ => TieringStep::Offload { revision, bundle },
         },
     );

@@ -1,6 +1,7 @@
 //! The settings of a tiered partition, its bundles, and the entries that change them.
 
 use std::fmt;
+use std::ops::Range;
 
 use waymark_proto::ids::TopicPartition;
 
@@ -79,6 +80,12 @@ pub struct Bundle {
 }
 
 impl Bundle {
+    /// Returns its offsets.
+    #[must_use]
+    pub fn offsets(&self) -> Range<i64> {
+        self.base_offset..self.next_offset
+    }
+
     /// Estimates when one of its offsets was appended. The estimate is exact at both ends.
     #[must_use]
     pub fn append_time_ms(&self, offset: i64) -> i64 {
@@ -125,6 +132,26 @@ pub enum TieringStep {
     },
     /// Outdates every upload that has begun, so that a sweep may delete it.
     Fence,
+    /// Records that offsets of one bundle cannot be read, or that they can be read again.
+    MarkDamage {
+        /// The generation of the bundle that the leader has read.
+        generation: u64,
+        /// The first offset.
+        base_offset: i64,
+        /// The offset after the last one.
+        next_offset: i64,
+        /// Whether they cannot be read.
+        is_damaged: bool,
+    },
+    /// Replaces a damaged bundle with the batches that are left of it.
+    RepairBundle {
+        /// The remote log's revision from before the upload's first put.
+        revision: u64,
+        /// Those batches, with fillers between them.
+        bundle: Bundle,
+        /// Whether a marker stands in for the bundle's last record.
+        adds_marker: bool,
+    },
 }
 
 /// A cluster's claim on its folder of the bucket (S37).

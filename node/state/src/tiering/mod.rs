@@ -8,6 +8,7 @@ mod tests;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
+use rangemap::RangeSet;
 use waymark_node_base::mutants;
 
 pub use self::command::{
@@ -15,6 +16,10 @@ pub use self::command::{
 };
 use super::partition::Partition;
 use super::reply::Refusal;
+use super::transactions::PartitionTransactions;
+
+/// The most separate ranges of damage that a partition's row holds.
+const MOST_DAMAGED_RANGES: usize = 64;
 
 /// The bundles of one partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,6 +30,8 @@ pub struct RemoteLog {
     pub(crate) local_start: i64,
     /// Oldest first, without gaps, from the log start to `local_start`.
     pub(crate) bundles: VecDeque<Bundle>,
+    /// The offsets of the bundles that a leader could not read.
+    pub(crate) damaged: RangeSet<i64>,
     /// The base offsets of the bundles whose rows have changed since the last drain.
     pub(crate) dirty: BTreeSet<i64>,
 }
@@ -47,6 +54,40 @@ impl RemoteLog {
         self.bundles.get(position).filter(|bundle| bundle.base_offset <= offset)
     }
 
+    /// Returns the offsets that a leader could not read. They may lie below the log start.
+    #[must_use]
+    pub fn damaged(&self) -> &RangeSet<i64> {
+        &self.damaged
+    }
+
+    /// Returns whether [`TieringStep::MarkDamage`] would change what is known of these offsets.
+    #[must_use]
+    pub fn takes_mark(&self, generation: u64, offsets: &Range<i64>, is_damaged: bool) -> bool {
+        let is_current = self.holding(offsets.start).is_some_and(|bundle| {
+            bundle.generation == generation && offsets.end <= bundle.next_offset
+        });
+        is_current && !offsets.is_empty() && {
+            let marked = self.marked(offsets.clone(), is_damaged);
+            marked != self.damaged && marked.len() <= MOST_DAMAGED_RANGES.max(self.damaged.len())
+        }
+    }
+
+    fn marked(&self, offsets: Range<i64>, is_damaged: bool) -> RangeSet<i64> {
+        let mut marked = self.damaged.clone();
+        match is_damaged {
+            true => marked.insert(offsets),
+            false => marked.remove(offsets),
+        }
+        marked
+    }
+
+    /// Forgets the damage of bundles that leave the log.
+    fn forget_damage(&mut self, positions: Range<usize>) {
+        for bundle in self.bundles.range(positions).filter(|bundle| !bundle.offsets().is_empty()) {
+            self.damaged.remove(bundle.offsets());
+        }
+    }
+
     /// Returns the size of all bundles.
     #[must_use]
     pub fn bytes(&self) -> u64 {
@@ -62,6 +103,7 @@ impl RemoteLog {
     pub(super) fn expire_below(&mut self, log_start: i64) {
         let expired = self.bundles.partition_point(|bundle| bundle.next_offset <= log_start);
         if expired > 0 {
+            self.forget_damage(0..expired);
             self.remove(0..expired);
             self.revise();
         }
@@ -128,6 +170,19 @@ impl Partition {
         }
     }
 
+    fn follow_repair(&mut self, adds_marker: bool) {
+        // A running pass must not remove a key's value for a newer one that is lost now.
+        if let Some(compaction) = &mut self.compaction {
+            compaction.revise();
+        }
+        // Reads hide markers only in a partition with transactions.
+        if adds_marker && self.transactions.is_none() {
+            let committed_end = self.next_offset;
+            self.transactions =
+                Some(Box::new(PartitionTransactions { committed_end, ..Default::default() }));
+        }
+    }
+
     /// Applies the step of the entry at `index`. A refused step changes nothing.
     pub(super) fn change_tiers(&mut self, step: TieringStep, index: u64) -> Result<(), Refusal> {
         let (log_start, sealed_end) = (self.log_start, self.sealed_end());
@@ -155,12 +210,26 @@ impl Partition {
                 let compaction = self.compaction.as_mut().ok_or(Refusal::Outdated)?;
                 compaction.check_revision(compaction_revision)?;
                 let replaced = remote.covered_by(&bundle).ok_or(Refusal::Outdated)?;
+                remote.forget_damage(replaced.clone());
                 remote.replace(replaced, Bundle { generation: index, ..bundle });
                 compaction.revise();
                 // A pass goes upward, and leaves no aborted record behind it.
                 if let Some(transactions) = &mut self.transactions {
                     transactions.forget_below(bundle.next_offset);
                 }
+            }
+            TieringStep::MarkDamage { generation, base_offset, next_offset, is_damaged } => {
+                if !remote.takes_mark(generation, &(base_offset..next_offset), is_damaged) {
+                    return Err(Refusal::Outdated);
+                }
+                remote.damaged = remote.marked(base_offset..next_offset, is_damaged);
+            }
+            TieringStep::RepairBundle { revision, bundle, adds_marker } => {
+                remote.check_revision(revision)?;
+                let replaced = remote.covered_by(&bundle).ok_or(Refusal::Outdated)?;
+                remote.forget_damage(replaced.clone());
+                remote.replace(replaced, Bundle { generation: index, ..bundle });
+                self.follow_repair(adds_marker);
             }
         }
         Ok(())

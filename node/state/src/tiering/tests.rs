@@ -293,3 +293,56 @@ fn a_mirror_can_create_a_tiered_topic_once_the_feature_is_active() {
     assert!(is_accepted(CatalogCommand::ActivateFeatures { features: Features::all() }));
     assert!(is_accepted(create));
 }
+
+impl Log {
+    /// Has the bundles 0..10 and 10..30. Returns it with the generation of the second.
+    fn with_two_bundles() -> (Self, u64) {
+        let mut log = Self::new();
+        for bundle in [bundle(0, 10), bundle(10, 30)] {
+            log.step(TieringStep::Offload { revision: log.remote().revision, bundle });
+        }
+        let generation = log.index;
+        (log, generation)
+    }
+
+    fn mark(&mut self, generation: u64, offsets: Range<i64>, is_damaged: bool) -> Reply {
+        let Range { start: base_offset, end: next_offset } = offsets;
+        self.step(TieringStep::MarkDamage { generation, base_offset, next_offset, is_damaged })
+    }
+
+    fn damaged(&self) -> Vec<(i64, i64)> {
+        self.remote().damaged().iter().map(|offsets| (offsets.start, offsets.end)).collect()
+    }
+}
+
+#[test]
+fn damage_is_marked_only_within_the_bundle_that_was_read_and_expires_with_it() {
+    let (mut log, generation) = Log::with_two_bundles();
+    for offsets in [5..15, 25..35, 12..12] {
+        assert_eq!(log.mark(generation, offsets, true), OUTDATED);
+    }
+    assert_eq!(log.mark(generation, 12..20, true), Reply::Done);
+    assert_eq!(log.mark(generation, 12..20, true), OUTDATED);
+    assert_eq!(log.mark(generation, 10..15, false), Reply::Done);
+    log.step(TieringStep::Offload { revision: log.remote().revision, bundle: bundle(10, 40) });
+    assert_eq!(log.damaged(), [(15, 20)]);
+    let items = vec![LogStartRise { at: log.at, to: 40, floor_seen: None }];
+    log.apply(Command::AdvanceLogStart { items });
+    assert_eq!(log.damaged(), []);
+}
+
+#[test]
+fn a_repair_ends_the_damage_of_its_bundle_and_outdates_late_entries() {
+    let (mut log, generation) = Log::with_two_bundles();
+    log.mark(generation - 1, 0..10, true);
+    log.mark(generation, 10..20, true);
+    let revision = log.remote().revision;
+    let compaction_revision = log.compaction_revision();
+    let repair = |bundle| TieringStep::RepairBundle { revision, bundle, adds_marker: false };
+    assert_eq!(log.step(repair(bundle(10, 20))), OUTDATED);
+    assert_eq!(log.step(repair(bundle(10, 30))), Reply::Done);
+    assert_eq!(log.step(repair(bundle(10, 30))), OUTDATED);
+    assert_eq!(log.mark(generation, 10..20, true), OUTDATED);
+    assert_eq!(log.damaged(), [(0, 10)]);
+    assert_ne!(log.compaction_revision(), compaction_revision);
+}

@@ -2,7 +2,7 @@
 //! transactions in a header. Every replica builds them itself, so they must never change.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use waymark_proto::batch::header::{CONTROL, HEADER_LEN, Header, TRANSACTIONAL};
+use waymark_proto::batch::header::{CONTROL, HEADER_LEN, Header, TRANSACTIONAL, field};
 use waymark_proto::batch::{put_varint, take_varint};
 
 use super::command::ProducerIdAndEpoch;
@@ -52,6 +52,16 @@ pub(crate) fn encode(
     header.write(&mut batch);
     // Without spare capacity: the batch waits in memory until its segment is written.
     Bytes::copy_from_slice(&batch)
+}
+
+/// Builds a marker of no producer, to stand in for the lost record at an offset. Readers skip it,
+/// but unlike a filler it moves their position.
+#[must_use]
+pub fn without_producer(offset: i64) -> Bytes {
+    let mut batch = BytesMut::from(encode(ProducerIdAndEpoch { id: -1, epoch: -1 }, true, -1, &[]));
+    batch[field::BASE_OFFSET].copy_from_slice(&offset.to_be_bytes());
+    batch[field::LEADER_EPOCH].copy_from_slice(&(-1_i32).to_be_bytes());
+    batch.freeze()
 }
 
 fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
