@@ -40,6 +40,8 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("VerifyStateRequest", "cluster.rs", "timeout_ms"),
     ("TransferLeadersRequest", "cluster.rs", "moves timeout_ms"),
     ("LeaderMove", "cluster.rs", "topic partition to_node"),
+    ("VerifyBundlesRequest", "bundles.rs", "topic partition read_from_offset"),
+    ("RepairBundleRequest", "bundles.rs", "topic partition from_offset accept_loss"),
     ("DescribeTiersRequest", "bucket.rs", "topic"),
     ("DescribeCompactionRequest", "compaction.rs", "topic"),
     ("EraseKeyRequest", "compaction.rs", "topic partition key erasure_id timeout_ms"),

@@ -1,7 +1,7 @@
 //! Reads stored batches as a reader's isolation demands: up to the last stable offset, and with the
 //! aborted ones dropped or named (G10). A partition without transactions pays nothing for it.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::{Buf as _, Bytes};
@@ -116,12 +116,27 @@ pub(super) fn batches_of(pieces: &[Bytes]) -> impl Iterator<Item = StoredBatch> 
 /// by its first batch in this read instead: `KafkaJS` takes one entry of the list for each record.
 fn apply_view(read: &mut Batches, aborted: &AbortedIndex, is_raw: bool) {
     let pieces = std::mem::take(&mut read.bytes).into_vec();
-    let (mut kept, mut listed) = (Pieces::default(), BTreeSet::new());
+    let mut kept = Pieces::default();
+    // The listed transactions whose markers have not come yet, by their producers.
+    let mut unended = BTreeMap::new();
     for StoredBatch { base_offset, attributes, producer_id, pieces: own, .. } in batches_of(&pieces)
     {
         let is_data = attributes & (TRANSACTIONAL | CONTROL) == TRANSACTIONAL;
         let transaction = aborted.find(producer_id, base_offset).filter(|_| is_data);
-        if is_raw && transaction.is_some_and(|first_offset| listed.insert(first_offset)) {
+        if attributes & CONTROL != 0 {
+            unended.remove(&producer_id);
+        } else if is_data
+            && unended.get(&producer_id).is_some_and(|listed| Some(*listed) != transaction)
+        {
+            // The marker was lost in the bucket. Within one response, the client would take the
+            // producer's next transaction for aborted too.
+            (read.next_offset, read.is_blocked) = (base_offset, false);
+            break;
+        }
+        if is_raw
+            && transaction
+                .is_some_and(|first_offset| unended.insert(producer_id, first_offset).is_none())
+        {
             read.aborted.push((producer_id, base_offset));
         }
         if is_raw || (attributes & CONTROL == 0 && transaction.is_none()) {
@@ -222,5 +237,28 @@ impl BrokerCore {
             }
         }
         Ok(marks)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the header of a transactional batch of producer 7.
+    fn transactional(offset: i64) -> Bytes {
+        let mut batch = waymark_proto::batch::filler(offset, 1).to_vec();
+        batch[field::ATTRIBUTES].copy_from_slice(&TRANSACTIONAL.to_be_bytes());
+        batch[field::PRODUCER_ID].copy_from_slice(&7_i64.to_be_bytes());
+        batch.into()
+    }
+
+    #[test]
+    fn a_raw_read_ends_before_the_transaction_that_follows_a_lost_abort_marker() {
+        let mut read = Batches { next_offset: 4, is_blocked: true, ..Batches::default() };
+        [0, 1, 3].into_iter().for_each(|offset| read.bytes.push(transactional(offset)));
+        let aborted = AbortedTransaction { producer_id: 7, first_offset: 0, marker_offset: 2 };
+        apply_view(&mut read, &AbortedIndex(vec![aborted]), true);
+        assert_eq!((read.next_offset, read.is_blocked, read.aborted), (3, false, vec![(7, 0)]));
+        assert_eq!(read.bytes.len(), 2 * HEADER_LEN);
     }
 }

@@ -48,7 +48,7 @@ fn node((node, probe): (NodeId, Result<BucketProbe, String>)) -> v1::NodeBucket 
             url: report.url,
             faults: faults.into_iter().map(fault).collect(),
             has_claim: report.has_claim,
-            error: report.error.unwrap_or_default(),
+            error: report.error.or(report.damage).unwrap_or_default(),
             last_sweep_ms: report.last_sweep_ms,
             backlog_bytes: signed(report.backlog_bytes),
         },

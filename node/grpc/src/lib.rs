@@ -33,6 +33,7 @@ mod authentication;
 mod backup;
 mod bucket;
 mod budget;
+mod bundles;
 mod call;
 mod certificate_check;
 mod cluster;
@@ -96,6 +97,7 @@ use waymark_proto::v1::atomic_write_service_server::AtomicWriteServiceServer;
 use waymark_proto::v1::audit_service_server::AuditServiceServer;
 use waymark_proto::v1::backup_service_server::BackupServiceServer;
 use waymark_proto::v1::bucket_service_server::BucketServiceServer;
+use waymark_proto::v1::bundle_service_server::BundleServiceServer;
 use waymark_proto::v1::cluster_service_server::ClusterServiceServer;
 use waymark_proto::v1::compaction_service_server::CompactionServiceServer;
 use waymark_proto::v1::fetch_service_server::FetchServiceServer;
@@ -174,12 +176,13 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 20] = [
+pub const SERVICES: [&str; 21] = [
     "waymark.v1.AccessService",
     "waymark.v1.AtomicWriteService",
     "waymark.v1.AuditService",
     "waymark.v1.BackupService",
     "waymark.v1.BucketService",
+    "waymark.v1.BundleService",
     "waymark.v1.ClusterService",
     "waymark.v1.CompactionService",
     "waymark.v1.FetchService",
@@ -226,6 +229,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(AuditServiceServer))
         .add_service(served!(BackupServiceServer))
         .add_service(served!(BucketServiceServer))
+        .add_service(served!(BundleServiceServer))
         .add_service(served!(ClusterServiceServer))
         .add_service(served!(CompactionServiceServer))
         .add_service(served!(FetchServiceServer))

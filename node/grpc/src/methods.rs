@@ -97,6 +97,8 @@ const METHODS: &[(&str, Method)] = &[
     ("/waymark.v1.BucketService/CheckBucket", here("check_bucket", false)),
     ("/waymark.v1.BucketService/ClaimBucket", here("claim_bucket", true)),
     ("/waymark.v1.BucketService/DescribeTiers", read("describe_tiers")),
+    ("/waymark.v1.BundleService/RepairBundle", change("repair_bundle")),
+    ("/waymark.v1.BundleService/VerifyBundles", read("verify_bundles").on_cluster(Alter)),
     ("/waymark.v1.ClusterService/DescribeCluster", read("describe_cluster").on_cluster(Describe)),
     ("/waymark.v1.ClusterService/DescribeUpgrade", read("describe_upgrade").on_cluster(Describe)),
     ("/waymark.v1.ClusterService/FinalizeFeatures", change("finalize_features").on_cluster(Alter)),

@@ -4,9 +4,10 @@
 use async_trait::async_trait;
 use tokio::time::Instant;
 use waymark_proto::failure::Failure;
+use waymark_proto::ids::TopicPartition;
 
 use super::{Guard, Operation, Resource};
-use crate::admin::{BucketAdmin, BucketCheck};
+use crate::admin::{BucketAdmin, BucketCheck, BundleAdmin, BundleFindings, RepairedBundle};
 
 #[async_trait]
 impl BucketAdmin for Guard {
@@ -19,5 +20,35 @@ impl BucketAdmin for Guard {
         self.check(Operation::Alter, Resource::CLUSTER)?;
         let what = "claim the bucket";
         self.logging(what, self.recording(what).force_claim(deadline)).await
+    }
+}
+
+#[async_trait]
+impl BundleAdmin for Guard {
+    async fn verify_bundles(
+        &self,
+        at: TopicPartition,
+        from: Option<i64>,
+        deadline: Instant,
+    ) -> Result<BundleFindings, Failure> {
+        self.check(Operation::Alter, Resource::OPERATIONS)?;
+        self.parts().admin.verify_bundles(at, from, deadline).await
+    }
+
+    async fn repair_bundle(
+        &self,
+        at: TopicPartition,
+        from: i64,
+        accepts_loss: bool,
+        deadline: Instant,
+    ) -> Result<Option<RepairedBundle>, Failure> {
+        self.check_id(Operation::Delete, at.topic).await?;
+        let repair = self.parts().admin.repair_bundle(at, from, accepts_loss, deadline);
+        let what = format!(
+            "repair the bundles of {}/{} from offset {from}",
+            self.name_of(at.topic),
+            at.partition.0
+        );
+        if accepts_loss { self.auditing(&what, repair).await } else { repair.await }
     }
 }

@@ -3,6 +3,7 @@
 
 mod backup;
 mod bucket;
+mod bundles;
 mod config_changes;
 mod erasure;
 mod metrics;
@@ -34,6 +35,7 @@ pub use self::bucket::{
     BucketAdmin, BucketBackup, BucketCheck, BucketFault, BucketProbe, BucketReport, BucketStep,
     TierStatus,
 };
+pub use self::bundles::{BundleAdmin, BundleFindings, RepairedBundle};
 pub use self::config_changes::stage_config;
 pub use self::metrics::{Metric, MetricAdmin, MetricQuery, MetricSubject, NodeHistory};
 pub use self::mirror::{

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::{
-    BackupAdmin, BucketAdmin, ClusterAdmin, ErasureAdmin, MetricAdmin, MirrorAdmin, NodeAdmin,
-    OffsetAdmin, TopicAdmin, TransactionAdmin,
+    BackupAdmin, BucketAdmin, BundleAdmin, ClusterAdmin, ErasureAdmin, MetricAdmin, MirrorAdmin,
+    NodeAdmin, OffsetAdmin, TopicAdmin, TransactionAdmin,
 };
 
 /// All operations needed by the topic, offset, cluster and compaction services.
@@ -15,6 +15,7 @@ pub trait Admin:
     + ErasureAdmin
     + BackupAdmin
     + BucketAdmin
+    + BundleAdmin
     + NodeAdmin
     + MirrorAdmin
     + MetricAdmin
@@ -29,6 +30,7 @@ impl<
         + ErasureAdmin
         + BackupAdmin
         + BucketAdmin
+        + BundleAdmin
         + NodeAdmin
         + MirrorAdmin
         + MetricAdmin

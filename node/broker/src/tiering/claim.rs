@@ -52,8 +52,9 @@ pub(crate) enum ClaimError {
     #[error("the cluster's claim in the bucket is damaged, and the catalog's leader replaces it")]
     Damaged,
     #[error(
-        "the bucket has claim {seen}, although the cluster has read {own} back. If that lasts, this \
-         node sees an old copy of the bucket: correct bucket.url"
+        "the bucket has claim {seen}, although the cluster has read {own} back: this node \
+         sees an old copy of the bucket, which may lack objects. Correct bucket.url, or finish the \
+         move on all nodes and copy the newer objects too"
     )]
     Stale { seen: u64, own: u64 },
 }
@@ -117,8 +118,31 @@ fn note(core: &BrokerCore, outcome: Result<(), ClaimError>, until: Instant) {
     status.claim_failure = failure;
 }
 
-/// Reads the claim and judges it. With `counts`, also writes the next number.
+/// Reads the claim and judges it. With `counts`, also writes the next number. A wrong claim puts
+/// all objects in doubt, also once it is right again.
 pub(super) async fn check(
+    core: &BrokerCore,
+    store: &BundleStore,
+    cluster: ClusterId,
+    counts: bool,
+) -> Result<(), ClaimError> {
+    let outcome = Box::pin(judge(core, store, cluster, counts)).await;
+    let mut status = core.bucket_status.lock();
+    match outcome {
+        Ok(()) => status.stale_since = None,
+        Err(ClaimError::Stale { .. }) => {
+            status.stale_since.get_or_insert_with(Instant::now);
+            status.doubted_at = Some(Instant::now());
+        }
+        Err(ClaimError::Foreign { .. } | ClaimError::Vanished | ClaimError::Damaged) => {
+            status.doubted_at = Some(Instant::now())
+        }
+        Err(ClaimError::Unclaimed | ClaimError::Catalog(_) | ClaimError::Bucket(_)) => {}
+    }
+    outcome
+}
+
+async fn judge(
     core: &BrokerCore,
     store: &BundleStore,
     cluster: ClusterId,
@@ -140,7 +164,11 @@ pub(super) async fn check(
         _ => {}
     }
     let seen = seen.unwrap_or(0);
-    if counts {
+    // An old claim stays until every node has had the time to read it.
+    let stale_for = core.bucket_status.lock().stale_since.map(|since| since.elapsed());
+    let must_stay =
+        (1..confirmed).contains(&seen) && stale_for < Some(store.settings().claim_interval * 3 / 2);
+    if counts && !must_stay {
         let claim = BucketClaim { number: own.saturating_add(1), confirmed: seen.min(own) };
         let command = CatalogCommand::ClaimBucket { claim, is_forced: false };
         core.change_catalog(command, FailureCode::Internal, Instant::now() + PROPOSAL_TIME).await?;

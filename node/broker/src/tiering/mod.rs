@@ -3,16 +3,24 @@
 //!
 //! | file | owns |
 //! |---|---|
+//! | `damage` | the offsets that cannot be read, and the advice on them |
 //! | `status` | what this node knows of its bucket, and its reports |
 //! | `claim` | the proof that the cluster's folder is its own, and the same on all nodes |
 //! | `limits` | how large a bundle may grow |
 //! | `upload` | which segments leave, and moving them |
 //! | `sweep` | finding and deleting garbage |
+//! | `repair` | writing a damaged bundle again |
+//! | `inspection` | looking for damage, and noticing its cure |
+//! | `calls` | an operator's calls that verify and repair |
 //! | `neighbours` | what else the catalog's leader finds in the bucket |
 
+mod calls;
 mod claim;
+mod damage;
+mod inspection;
 mod limits;
 mod neighbours;
+mod repair;
 mod status;
 mod sweep;
 mod upload;
@@ -37,7 +45,9 @@ pub(super) async fn run(core: &BrokerCore) {
     futures::join!(
         claim::run(core, store, cluster),
         status::run(core, store),
-        status::recheck_damage(core, store),
+        inspection::run(core, store).boxed(),
+        inspection::record_damage(core, store).boxed(),
+        inspection::recheck_damage(core, store).boxed(),
         upload::run(core, store).boxed(),
         sweep::run(core, store, cluster).boxed(),
         sweep::repeat_after_erasures(core, store, cluster).boxed(),

@@ -8,9 +8,10 @@ use tokio::time::{Instant, sleep};
 use waymark_node_base::mutants;
 use waymark_node_consensus::{BucketReport, Note, Shard};
 use waymark_node_state::majority;
-use waymark_node_storage::bundles::{BundleStore, DamagedBundle};
-use waymark_proto::ids::{NodeId, TopicPartition};
+use waymark_node_storage::bundles::BundleStore;
+use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
+use super::damage;
 use crate::{Broker, BrokerCore};
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -25,6 +26,13 @@ pub(crate) struct BucketStatus {
     pub(super) claimed_until: Option<Instant>,
     /// Why the last check of the claim has failed.
     pub(super) claim_failure: Option<String>,
+    /// Since when the bucket has had an old claim.
+    pub(super) stale_since: Option<Instant>,
+    /// When the claim was last wrong, unless the named objects have been checked since.
+    pub(super) doubted_at: Option<Instant>,
+    /// The term in which this node has checked the objects of a shard, and when it began.
+    pub(super) inspected: BTreeMap<ShardId, (u64, Instant)>,
+    pub(super) inspection_failure: Option<String>,
     /// The partitions whose last upload has failed, with the cause and the time of the next one.
     pub(super) failed_uploads: BTreeMap<TopicPartition, (String, Instant)>,
     /// Why segments that are due stay, although this node's own claim holds.
@@ -38,7 +46,21 @@ pub(crate) struct BucketStatus {
 }
 
 impl BucketStatus {
-    fn has_claim(&self) -> bool {
+    /// Returns whether the objects of a shard were checked in this term, and since the last doubt.
+    pub(super) fn has_inspected(&self, shard: ShardId, term: u64) -> bool {
+        self.inspected
+            .get(&shard)
+            .is_some_and(|(own, began)| *own == term && Some(*began) > self.doubted_at)
+    }
+
+    /// Returns why objects may be missing that this node has not looked for yet.
+    pub(super) fn doubt(&self) -> Option<String> {
+        let unchecked = "the bucket had an old or a wrong claim, so it may lack objects. The node is checking them";
+        let cause = self.claim_failure.as_deref().or(self.inspection_failure.as_deref());
+        self.doubted_at.map(|_| cause.unwrap_or(unchecked).to_owned())
+    }
+
+    pub(super) fn has_claim(&self) -> bool {
         self.claimed_until.is_some_and(|until| Instant::now() < until)
     }
 }
@@ -95,15 +117,6 @@ impl BrokerCore {
         format!("partition {} of topic {topic}", at.partition)
     }
 
-    /// Returns the damage in bundles that the local replicas still name.
-    fn damaged_bundles(&self, store: &BundleStore) -> Vec<DamagedBundle> {
-        store.damaged(|DamagedBundle { folder, bundle, offset, .. }| {
-            let shard = self.shard_of(folder.at).ok().and_then(|id| self.consensus.shard(id));
-            let now = shard.and_then(|shard| shard.bundle_holding(folder.at, *offset));
-            now.is_some_and(|now| now.generation == bundle.generation)
-        })
-    }
-
     fn bucket_note(&self, message: String) -> Note {
         Note { subject: format!("bucket of node {}", self.node), message }
     }
@@ -129,7 +142,11 @@ pub(super) fn publish(core: &BrokerCore, store: &BundleStore) {
             url: store.settings().url.clone(),
             has_claim: status.has_claim(),
             is_disk_filling: status.is_disk_filling,
-            error: status.claim_failure.clone(),
+            error: status
+                .doubt()
+                .or(status.claim_failure.clone())
+                .or(status.inspection_failure.clone()),
+            damage: None,
             last_sweep_ms: status.last_sweep_ms,
             backlog_bytes: status.backlog_bytes,
         };
@@ -148,28 +165,11 @@ pub(super) fn publish(core: &BrokerCore, store: &BundleStore) {
         bytes => format!("{error}. {bytes} bytes wait for their upload, and stay on the disks"),
     };
     let failure = report.error.clone().map(|error| core.bucket_note(with_backlog(error)));
-    // In a wrong or unmounted folder every object is missing, and deleting records is no cure.
-    let damaged = core.damaged_bundles(store).into_iter().filter(|_| report.has_claim);
-    let damage = damaged.map(|damage| Note {
-        subject: core.partition_text(damage.folder.at),
-        message: format!(
-            "offset {} cannot be read from the bucket: {}. Put a copy of the object back, or delete \
-             the records below offset {}, if the topic allows that",
-            damage.offset, damage.what, damage.bundle.next_offset
-        ),
-    });
+    // In a wrong or unmounted folder every object is missing, and a repair is no cure.
+    let damage = if report.has_claim { damage::problems(core, store) } else { Vec::new() };
+    report.damage = damage.first().map(|first| format!("{}: {}", first.subject, first.message));
     let problems = failure.into_iter().chain(damage).collect();
     core.consensus.set_bucket_report(Some(report), problems);
-}
-
-/// Notices when an operator has mended damage. Never returns.
-pub(super) async fn recheck_damage(core: &BrokerCore, store: &BundleStore) {
-    loop {
-        sleep(store.settings().claim_interval).await;
-        for damage in core.damaged_bundles(store) {
-            store.recheck(&damage).await;
-        }
-    }
 }
 
 /// Reports that this node has no bucket, while a topic needs one. Never returns.

@@ -7,19 +7,21 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
-use waymark_node_consensus::Shard;
-use waymark_node_state::tiering::{Bundle, TieringEntry, TieringStep, UploadId};
+use waymark_node_consensus::{Note, Shard};
+use waymark_node_state::tiering::{TieringEntry, TieringStep, UploadId};
 use waymark_node_state::{Command, Reply};
 use waymark_node_storage::backup::{BackupError, held_bundles};
-use waymark_node_storage::bucket::names::{self, PartitionFolder, UploadedObject};
-use waymark_node_storage::bucket::{BucketError, BucketErrorKind};
-use waymark_node_storage::bundles::{BundleStore, PartitionTurn};
+use waymark_node_storage::bucket::BucketError;
+use waymark_node_storage::bucket::names::{self, PartitionFolder};
+use waymark_node_storage::bundles::{BundleStore, PartitionListing, PartitionTurn};
 use waymark_proto::ids::{ClusterId, NodeId, ShardId, TopicPartition};
 
 use super::claim::{self, ClaimError};
+use super::damage::PartitionBundles;
 use crate::BrokerCore;
 use crate::retention::PROPOSAL_TIME;
 
@@ -29,7 +31,12 @@ const FIRST_SWEEP: Duration = Duration::from_secs(600);
 const RETRY_PAUSE: Duration = Duration::from_secs(300);
 /// A backup that has held its lock for this long has probably died.
 const STALE_LOCK_MS: i64 = 24 * 60 * 60 * 1000;
-/// The lists that are read at a time, and the uploads that are deleted at a time.
+/// How long a sweep waits for the slowest voter to get its fences, and how often it looks.
+const VOTERS_ARRIVE: Duration = Duration::from_millis(500);
+const VOTERS_POLL: Duration = Duration::from_millis(10);
+/// The most folders that a node's notes name.
+const MOST_NOTES: usize = 8;
+/// The uploads that are deleted at a time.
 const AT_ONCE: usize = 8;
 /// The most names in one deletion, as in S3.
 const DELETED_AT_ONCE: usize = 1000;
@@ -39,6 +46,10 @@ const DELETED_AT_ONCE: usize = 1000;
 pub(crate) enum SweepError {
     #[error("the partition's leader or its bundles have changed, or it is busy")]
     Interrupted,
+    #[error("a voter of the shard is behind, and may still name the objects")]
+    VoterBehind,
+    #[error("the partition has a damaged bundle: see `waymark cluster health`")]
+    Damaged,
     #[error("node {0} may still be uploading older records, and does not answer")]
     Silent(NodeId),
     #[error(transparent)]
@@ -47,7 +58,7 @@ pub(crate) enum SweepError {
     Claim(#[from] ClaimError),
     #[error(transparent)]
     Backup(#[from] BackupError),
-    #[error("backup {0} cannot be read: {1}. Remove it with --delete, and take it again")]
+    #[error("backup {0} cannot be read: {1}. Put the object back, or take that backup again")]
     Unreadable(String, BucketError),
 }
 
@@ -55,11 +66,15 @@ pub(crate) enum SweepError {
 type Garbage = BTreeMap<TopicPartition, BTreeSet<UploadId>>;
 
 /// One sweep of a node.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Sweep<'a> {
     core: &'a BrokerCore,
     store: &'a BundleStore,
     cluster: ClusterId,
+    /// An erasure spares neither what a recovery has kept, nor what a voter that is behind names.
+    is_erasure: bool,
+    /// A note for each folder in which it has spared what a recovery has kept.
+    kept: Mutex<Vec<Note>>,
 }
 
 /// Sweeps what this node leads. Never returns.
@@ -68,15 +83,21 @@ pub(super) async fn run(core: &BrokerCore, store: &BundleStore, cluster: Cluster
     let mut pause = FIRST_SWEEP;
     loop {
         sleep(pause.min(interval)).await;
-        let outcome = Sweep { core, store, cluster }.all().await;
+        let outcome = Sweep::new(core, store, cluster).all().await;
         pause = if outcome.is_ok() { interval } else { RETRY_PAUSE };
         let now_ms = core.env.clock.now_ms();
         let mut status = core.bucket_status.lock();
         status.last_sweep_ms = if outcome.is_ok() { Some(now_ms) } else { status.last_sweep_ms };
         status.sweep_failure =
             match outcome {
-                // The claim and damage have their own reports, and a running backup is no fault.
-                Ok(()) | Err(SweepError::Interrupted | SweepError::Claim(_)) => None,
+                // These have their own reports, and a running backup is no fault.
+                Ok(())
+                | Err(
+                    SweepError::Interrupted
+                    | SweepError::Claim(_)
+                    | SweepError::Damaged
+                    | SweepError::VoterBehind,
+                ) => None,
                 Err(SweepError::Bucket(error)) if error.is_damage() => None,
                 Err(SweepError::Backup(BackupError::Locked {
                     since_ms: Some(since_ms), ..
@@ -100,7 +121,7 @@ pub(crate) async fn sweep_after_erasure(
         core.consensus.await_uploads(node, at, deadline).await.map_err(|_| SweepError::Silent(node))
     });
     join_all(waits).await.into_iter().try_for_each(|ended| ended)?;
-    let sweep = Sweep { core, store, cluster };
+    let sweep = Sweep { is_erasure: true, ..Sweep::new(core, store, cluster) };
     let garbage = sweep.garbage_of(shard, at, turn).await?;
     core.bucket_status.lock().erased.insert(at);
     sweep.delete([(at, garbage)].into()).await
@@ -113,7 +134,7 @@ pub(super) async fn repeat_after_erasures(
     store: &BundleStore,
     cluster: ClusterId,
 ) {
-    let sweep = Sweep { core, store, cluster };
+    let sweep = Sweep { is_erasure: true, ..Sweep::new(core, store, cluster) };
     loop {
         let erased = std::mem::take(&mut core.bucket_status.lock().erased);
         sleep(2 * store.settings().request_timeout).await;
@@ -131,7 +152,31 @@ pub(super) async fn repeat_after_erasures(
     }
 }
 
-impl Sweep<'_> {
+/// Returns garbage once every voter's log has the entries that made it so. A voter that lacks them
+/// still names it, and `waymark recover` may make that replica the only one.
+async fn unless_behind(shard: &Shard, garbage: Garbage) -> Result<Garbage, SweepError> {
+    if garbage.values().all(BTreeSet::is_empty) || mutants::planted!("sweep-outruns-voter") {
+        return Ok(garbage);
+    }
+    let applied = shard.applied_index();
+    let deadline = Instant::now() + VOTERS_ARRIVE;
+    while Instant::now() < deadline {
+        let progress = shard.progress();
+        // A node that no longer leads knows no follower's progress.
+        let knows_all = shard.voters().iter().all(|voters| voters.len() <= progress.len() + 1);
+        if knows_all && progress.iter().all(|(_, matched)| *matched >= applied) {
+            return Ok(garbage);
+        }
+        sleep(VOTERS_POLL).await;
+    }
+    Err(SweepError::VoterBehind)
+}
+
+impl<'a> Sweep<'a> {
+    fn new(core: &'a BrokerCore, store: &'a BundleStore, cluster: ClusterId) -> Self {
+        Self { core, store, cluster, is_erasure: false, kept: Mutex::default() }
+    }
+
     fn folder(&self, at: TopicPartition) -> PartitionFolder {
         PartitionFolder { cluster: self.cluster, at }
     }
@@ -145,42 +190,47 @@ impl Sweep<'_> {
                 let tiered = state.partitions().filter(|(_, view)| view.remote.is_some());
                 tiered.map(|(at, _)| at).collect()
             });
+            let mut of_shard = Garbage::new();
             for at in tiered {
                 let found = match self.core.turn_of(at).await {
                     Some(turn) => self.garbage_of(&shard, at, &turn).await,
                     None => Err(SweepError::Interrupted),
                 };
                 match found {
-                    Ok(uploads) => drop(garbage.insert(at, uploads)),
-                    Err(SweepError::Bucket(error)) if !error.is_damage() => {
-                        return Err(error.into());
-                    }
+                    Ok(uploads) => drop(of_shard.insert(at, uploads)),
+                    Err(SweepError::Bucket(error)) => return Err(error.into()),
                     Err(error) => outcome = outcome.and(Err(error)),
                 }
             }
+            outcome =
+                outcome.and(unless_behind(&shard, of_shard).await.map(|safe| garbage.extend(safe)));
         }
-        if self.core.serving(ShardId::CATALOG).is_ok() {
-            garbage.extend(self.garbage_of_deleted_topics().await?);
+        if let Ok(catalog) = self.core.serving(ShardId::CATALOG) {
+            let deleted = self.garbage_of_deleted_topics().await?;
+            outcome = outcome
+                .and(unless_behind(&catalog, deleted).await.map(|safe| garbage.extend(safe)));
         }
+        self.core.consensus.set_notes("recovery", std::mem::take(&mut self.kept.lock()));
         self.delete(garbage).await?;
         outcome
     }
 
-    /// Returns the uploads in a partition's folder, and their whole objects.
-    async fn list(
-        &self,
-        at: TopicPartition,
-    ) -> Result<(BTreeSet<UploadId>, BTreeSet<UploadedObject>), BucketError> {
-        let (folder, mut uploads, mut objects) =
-            (self.folder(at), BTreeSet::new(), BTreeSet::new());
-        let mut listing = self.store.bucket().list(&folder.name());
-        while let Some(listed) = listing.try_next().await? {
-            if let Some((upload, object)) = folder.parse_listed(&listed.name) {
-                uploads.insert(upload);
-                objects.extend(object);
-            }
+    /// Returns the uploads of a listing that may be deleted if nothing names them.
+    fn candidates(&self, at: TopicPartition, listing: PartitionListing) -> BTreeSet<UploadId> {
+        let PartitionListing { mut uploads, kept, .. } = listing;
+        if self.is_erasure || kept.is_empty() {
+            return uploads;
         }
-        Ok((uploads, objects))
+        uploads.retain(|upload| !kept.contains_key(upload));
+        let message = format!(
+            "the folder {} has records that a recovery has lost. Sweeps spare them until you \
+             delete the objects named keep-OFFSET there",
+            self.folder(at).name()
+        );
+        let mut notes = self.kept.lock();
+        notes.push(Note { subject: "bucket".to_owned(), message });
+        notes.truncate(MOST_NOTES);
+        uploads
     }
 
     /// During the turn, this node adds no bundle.
@@ -197,14 +247,18 @@ impl Sweep<'_> {
         let confirmed = shard.read_barrier(Instant::now() + PROPOSAL_TIME).await;
         confirmed.map_err(|_| SweepError::Interrupted)?;
         let before = named()?;
-        let (mut garbage, objects) = self.list(at).await?;
-        let mut lists = stream::iter(before.clone())
-            .map(|bundle| self.needed_by(at, bundle, &objects))
-            .buffer_unordered(AT_ONCE);
-        while let Some(needed) = lists.try_next().await? {
-            for object in needed {
-                garbage.remove(&object.upload);
-            }
+        let partition = PartitionBundles {
+            core: self.core,
+            store: self.store,
+            shard: shard.clone(),
+            folder: self.folder(at),
+        };
+        let (listing, check) = partition.check_sizes(before.clone().into()).await?;
+        let garbage = &self.candidates(at, listing) - &check.needed;
+        // The state may be older than the bucket, as after a recovery. What looks like garbage may
+        // then be the only copy of the damaged offsets.
+        if !check.damaged.is_empty() || !partition.known_damage().is_empty() {
+            return Err(SweepError::Damaged);
         }
         if garbage.is_empty() || mutants::planted!("sweep-unfenced") {
             return Ok(garbage);
@@ -218,24 +272,6 @@ impl Sweep<'_> {
         if is_fenced && kept.eq(&now) { Ok(garbage) } else { Err(SweepError::Interrupted) }
     }
 
-    /// Returns the objects of a bundle. If one is missing, the state may be older than the bucket,
-    /// as after a recovery, and what looks like garbage may be the only copy of its records.
-    async fn needed_by(
-        &self,
-        at: TopicPartition,
-        bundle: Bundle,
-        listed: &BTreeSet<UploadedObject>,
-    ) -> Result<BTreeSet<UploadedObject>, BucketError> {
-        let list = self.store.download_list(self.folder(at), &bundle).await?;
-        if let Some(chunk) = list.chunks.iter().find(|chunk| !listed.contains(&chunk.object())) {
-            self.store.download_chunk(self.folder(at), &bundle, *chunk).await?;
-            let why =
-                "a listing lacks an object that exists: the store must be strongly consistent";
-            return Err(BucketError::new(BucketErrorKind::Misconfigured, why));
-        }
-        Ok(list.objects(&bundle))
-    }
-
     /// A topic is in the catalog before its first upload, and its id never returns.
     async fn garbage_of_deleted_topics(&self) -> Result<Garbage, SweepError> {
         let names = self.store.bucket().list_folders(&names::topics(self.cluster)).await?;
@@ -247,7 +283,8 @@ impl Sweep<'_> {
                 self.core.catalog(|catalog| catalog.topic(folder.at.topic).is_none()),
                 Ok(true)
             ) {
-                garbage.insert(folder.at, self.list(folder.at).await?.0);
+                let listing = self.store.list_partition(folder).await?;
+                garbage.insert(folder.at, self.candidates(folder.at, listing));
             }
         }
         Ok(garbage)

@@ -15,6 +15,7 @@ use waymark_node_storage::bundles::{BundleStore, BundleWriter, PartitionTurn};
 use waymark_node_storage::shard_store::{SegmentInfo, SegmentKey, StoreError};
 use waymark_proto::ids::TopicPartition;
 
+use super::damage::PartitionBundles;
 use super::limits::BundleLimits;
 use crate::BrokerCore;
 use crate::retention::{self, NO_TIME, PROPOSAL_TIME};
@@ -243,7 +244,7 @@ impl Upload<'_> {
         let span_ms = lag_ms.filter(|lag_ms| *lag_ms > 0).unwrap_or(u64::MAX).min(limits.span_ms);
         let first_append_ms = self.append_time(first.base_offset).await?;
         let new = Bundle { base_offset: first.base_offset, first_append_ms, ..Bundle::default() };
-        let mut extended = plan.last.filter(|_| !mutants::planted!("bundle-never-grows"));
+        let mut extended = plan.last.filter(|last| self.may_grow(last));
         let (mut count, mut bytes, mut date_ms) = (0, 0, 0);
         for segment in &plan.due {
             let last_append_ms = self.append_time(segment.next_offset - 1).await?;
@@ -267,7 +268,7 @@ impl Upload<'_> {
         let (folder, id) = (self.core.folder_of(self.at)?.1, self.core.new_upload());
         let writer = match extended {
             Some(last) => match self.store.extend(folder, id, &last).await {
-                // A damaged list must not keep later segments on the disks.
+                // Damage must not keep later segments on the disks.
                 Err(error) if error.is_damage() => None,
                 writer => Some(writer?),
             },
@@ -275,6 +276,13 @@ impl Upload<'_> {
         };
         let writer = writer.unwrap_or_else(|| self.store.begin(folder, id, first.base_offset));
         Ok((writer, &plan.due[..count], date_ms))
+    }
+
+    /// A damaged bundle never grows, so that no sound record shares its fate.
+    fn may_grow(&self, bundle: &Bundle) -> bool {
+        let damaged = PartitionBundles::of(self.core, self.at).map(|own| own.known_damage());
+        !damaged.unwrap_or_default().overlaps(&bundle.offsets())
+            && !mutants::planted!("bundle-never-grows")
     }
 
     async fn append_time(&self, offset: i64) -> Result<i64, UploadError> {

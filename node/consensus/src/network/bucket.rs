@@ -20,6 +20,8 @@ pub struct BucketReport {
     pub is_disk_filling: bool,
     /// What stops its use of the bucket.
     pub error: Option<String>,
+    /// Some offloaded records that it cannot read.
+    pub damage: Option<String>,
     /// The end of its last sweep, Unix ms.
     pub last_sweep_ms: Option<i64>,
     /// The bytes that are due for the bucket, in the partitions that it leads.
@@ -103,15 +105,37 @@ impl Network {
 }
 
 pub(super) fn report_to(report: BucketReport) -> peer::BucketReport {
-    let BucketReport { url, has_claim, is_disk_filling, error, last_sweep_ms, backlog_bytes } =
-        report;
-    peer::BucketReport { url, has_claim, is_disk_filling, error, last_sweep_ms, backlog_bytes }
+    let BucketReport {
+        url,
+        has_claim,
+        is_disk_filling,
+        error,
+        damage,
+        last_sweep_ms,
+        backlog_bytes,
+    } = report;
+    peer::BucketReport {
+        url,
+        has_claim,
+        is_disk_filling,
+        error,
+        damage,
+        last_sweep_ms,
+        backlog_bytes,
+    }
 }
 
 pub(super) fn report_from(report: peer::BucketReport) -> BucketReport {
-    let peer::BucketReport { url, has_claim, is_disk_filling, error, last_sweep_ms, backlog_bytes } =
-        report;
-    BucketReport { url, has_claim, is_disk_filling, error, last_sweep_ms, backlog_bytes }
+    let peer::BucketReport {
+        url,
+        has_claim,
+        is_disk_filling,
+        error,
+        damage,
+        last_sweep_ms,
+        backlog_bytes,
+    } = report;
+    BucketReport { url, has_claim, is_disk_filling, error, damage, last_sweep_ms, backlog_bytes }
 }
 
 pub(super) fn probe_to(probe: Option<BucketProbe>) -> peer::ProbeBucketResponse {

@@ -326,6 +326,7 @@ mod tests {
             bucket: Some(bucket::BucketReport {
                 url: "s3://a".to_owned(),
                 has_claim: true,
+                damage: Some("offset 7 is gone".to_owned()),
                 is_disk_filling: false,
                 error: Some("it hangs".to_owned()),
                 last_sweep_ms: Some(4),

@@ -68,7 +68,7 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     for (family, value) in [
         (&CLAIM, report.map(|report| report.has_claim.into())),
         (&FAILING, report.map(|report| report.error.is_some().into())),
-        (&DAMAGED, store.map(|store| store.damaged(|_| true).len() as u64)),
+        (&DAMAGED, store.map(|store| store.damage().bundle_count() as u64)),
         (&BACKLOG, report.map(|report| report.backlog_bytes)),
         (&CACHE, store.map(|store| store.cached_bytes())),
         (&LAST_SWEEP, last_sweep_ms.map(|time_ms| whole(time_ms / 1000))),

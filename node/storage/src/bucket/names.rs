@@ -4,6 +4,7 @@
 //! CLUSTER_ID/claim                                      the number that proves the cluster's claim
 //! CLUSTER_ID/topics/TOPIC_ID.PARTITION/UPLOAD/part-N    frames of segments
 //! CLUSTER_ID/topics/TOPIC_ID.PARTITION/UPLOAD/list      the chunks of a bundle
+//! CLUSTER_ID/topics/TOPIC_ID.PARTITION/UPLOAD/keep-N    a recovery has lost its offsets from N on
 //! CLUSTER_ID/backups/NAME/…                             a backup
 //! CLUSTER_ID/probes/…                                   objects with which nodes try the bucket
 //! ```
@@ -81,6 +82,19 @@ impl PartitionFolder {
             Some(part) => format!("{}/part-{part}", self.upload(object.upload)),
             None => format!("{}/list", self.upload(object.upload)),
         }
+    }
+
+    /// Returns the name of the object that keeps sweeps away from an upload, because it has the
+    /// only copy of what a recovery has lost from an offset on.
+    #[must_use]
+    pub fn keep_mark(self, upload: UploadId, lost_from: i64) -> String {
+        format!("{}/keep-{lost_from}", self.upload(upload))
+    }
+
+    /// Returns the offset in a name of [`Self::keep_mark`].
+    #[must_use]
+    pub fn parse_keep_mark(name: &str) -> Option<i64> {
+        name.rsplit_once("/keep-")?.1.parse().ok()
     }
 
     /// Returns the upload that has a listed name, and the object unless the name is only what an

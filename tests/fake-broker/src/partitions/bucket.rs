@@ -4,10 +4,11 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 use waymark_node_broker::admin::{
     BucketAdmin, BucketBackup, BucketCheck, BucketFault, BucketProbe, BucketReport, BucketStep,
+    BundleAdmin, BundleFindings, RepairedBundle,
 };
 use waymark_node_storage::bundles::DownloadId;
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::NodeId;
+use waymark_proto::ids::{NodeId, TopicPartition};
 
 use super::{Fake, at, not_here};
 
@@ -44,6 +45,28 @@ impl BucketAdmin for Fake {
     }
 
     async fn force_claim(&self, _: Instant) -> Result<(), Failure> {
+        not_here()
+    }
+}
+
+#[async_trait]
+impl BundleAdmin for Fake {
+    async fn verify_bundles(
+        &self,
+        _: TopicPartition,
+        _: Option<i64>,
+        _: Instant,
+    ) -> Result<BundleFindings, Failure> {
+        not_here()
+    }
+
+    async fn repair_bundle(
+        &self,
+        _: TopicPartition,
+        _: i64,
+        _: bool,
+        _: Instant,
+    ) -> Result<Option<RepairedBundle>, Failure> {
         not_here()
     }
 }

@@ -71,7 +71,7 @@ struct StoreState {
     /// Those of them that were read back.
     stalled: BTreeSet<String>,
     changes: u64,
-    wrong_lists: usize,
+    wrong_reads: usize,
 }
 
 /// The store of one cluster.
@@ -97,7 +97,7 @@ impl SimBucket {
             stalling: BTreeSet::new(),
             stalled: BTreeSet::new(),
             changes: 0,
-            wrong_lists: 0,
+            wrong_reads: 0,
         };
         Self { shared: Arc::default(), state: Mutex::new(state) }
     }
@@ -166,9 +166,9 @@ impl SimBucket {
         self.state.lock().changes
     }
 
-    /// Returns how often a get of a list has returned other bytes.
-    pub(crate) fn wrong_lists(&self) -> usize {
-        self.state.lock().wrong_lists
+    /// Returns how often a get of a list or a chunk has returned other bytes.
+    pub(crate) fn wrong_reads(&self) -> usize {
+        self.state.lock().wrong_reads
     }
 
     /// Returns the time by which all requests so far have taken effect, unless they hang.

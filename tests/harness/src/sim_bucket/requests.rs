@@ -146,6 +146,7 @@ impl Bucket for NodeBucket {
     }
 
     async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, BucketError> {
+        let is_chunk = range.is_some();
         let asked = name.to_owned();
         let data = self.request(vec![], move |folder| at_once(folder.get(&asked, range))).await?;
         if self.store.state.lock().stalling.remove(name) {
@@ -155,8 +156,8 @@ impl Bucket for NodeBucket {
             }
         }
         let given = self.harmed(data.clone());
-        self.store.state.lock().wrong_lists +=
-            usize::from(name.ends_with("/list") && given != data);
+        self.store.state.lock().wrong_reads +=
+            usize::from((name.ends_with("/list") || is_chunk) && given != data);
         Ok(given)
     }
 

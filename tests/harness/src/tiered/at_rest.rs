@@ -48,7 +48,7 @@ fn backlog(sim: &SimRun) -> Option<String> {
 }
 
 /// Describes two bundles of that topic which one could hold. It has no limit of retention, and is
-/// not compacted, so only a list that reads wrongly ends a bundle early.
+/// not compacted, so only an object that reads wrongly ends a bundle early.
 fn needless_row(cluster: &SimCluster, most_chunks: u32) -> Option<String> {
     let mut partitions = (0..PARTITIONS).filter_map(|number| cluster.partition_of(TOPIC, number));
     partitions.find_map(|at| {
@@ -57,7 +57,7 @@ fn needless_row(cluster: &SimCluster, most_chunks: u32) -> Option<String> {
             let pairs = bundles.iter().zip(bundles.iter().skip(1));
             let mut small =
                 pairs.filter(|(one, next)| 2 * (one.chunks + next.chunks) <= most_chunks);
-            let (one, _) = small.nth(cluster.bucket()?.wrong_lists())?;
+            let (one, _) = small.nth(cluster.bucket()?.wrong_reads())?;
             Some(format!("the bundle {} of partition {at} has not grown", one.base_offset))
         })?
     })

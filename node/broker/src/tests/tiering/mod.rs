@@ -2,6 +2,7 @@
 
 mod compacting;
 mod reading;
+mod repairing;
 mod sweeping;
 mod uploading;
 

@@ -34,7 +34,7 @@ impl Tiered {
     }
 
     /// Appends one record in a transaction, and aborts that.
-    async fn write_aborted(&self) {
+    pub(super) async fn write_aborted(&self) {
         let (broker, deadline) = (&self.node.broker, change().deadline);
         let (id, client) = ("job".to_owned(), Actor::default());
         let request = InitRequest { id, known: None, timeout_ms: Some(60_000), client };

@@ -22,7 +22,7 @@ impl Tiered {
         Command::Tiering(TieringEntry { at: at(0), step })
     }
 
-    fn claim_name(&self) -> String {
+    pub(super) fn claim_name(&self) -> String {
         names::claim(self.node.broker.core.bucket().unwrap().1)
     }
 }
@@ -130,5 +130,5 @@ async fn a_node_that_sees_an_empty_folder_does_not_advise_deleting_records() {
     sleep(3 * SECOND).await;
     let problems = tiered.problems().await;
     assert!(problems.contains("claim is not in the bucket"), "{problems}");
-    assert!(!problems.contains("delete the records"), "{problems}");
+    assert!(!problems.contains("repair"), "{problems}");
 }

@@ -46,6 +46,12 @@ impl Chunk {
         UploadedObject { upload: self.upload, part: Some(self.part) }
     }
 
+    /// Returns its offsets.
+    #[must_use]
+    pub fn offsets(&self) -> Range<i64> {
+        self.base_offset..self.next_offset
+    }
+
     /// Returns its bytes in that part.
     #[must_use]
     pub fn range(&self) -> Range<u64> {
@@ -95,6 +101,12 @@ impl ChunkList {
             }));
         }
         [&FORMAT.to_le_bytes()[..], &stored.encode_to_vec()].concat().into()
+    }
+
+    /// Returns the offset at which a list ends. No row vouches for it, so it may be wrong.
+    pub(super) fn end_of(mut object: Bytes) -> Option<i64> {
+        object.try_get_u32_le().ok().filter(|format| *format == FORMAT)?;
+        Some(StoredChunkList::decode(object).ok()?.chunks.last()?.next_offset)
     }
 
     /// Decodes the list of a bundle.

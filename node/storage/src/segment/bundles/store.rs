@@ -14,6 +14,7 @@ use waymark_node_state::tiering::Bundle;
 use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::cache::{ChunkCache, ChunkKey, ListCache};
+use super::damage::KnownDamage;
 use super::list::{Chunk, ChunkList};
 use super::requests::{BundleStats, Pace, TimedBucket};
 use crate::bucket::names::{PartitionFolder, UploadedObject};
@@ -27,21 +28,6 @@ const DOWNLOADS_AT_ONCE: usize = 64;
 const DOWNLOADS_OF_A_TOPIC: usize = 16;
 /// The chunks that one reader has on their way. They hide the latency of a request.
 pub(super) const CHUNKS_AHEAD: usize = 8;
-/// The most damaged bundles that a node remembers.
-const MOST_DAMAGED: usize = 32;
-
-/// A bundle with a missing or wrong object.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DamagedBundle {
-    /// Its partition.
-    pub folder: PartitionFolder,
-    /// The bundle.
-    pub bundle: Bundle,
-    /// An offset that cannot be read.
-    pub offset: i64,
-    /// The object, and what is wrong with it.
-    pub what: String,
-}
 
 /// The right to upload, compact or list a partition on this node.
 #[derive(Debug)]
@@ -112,9 +98,9 @@ pub(super) struct BundleContext {
     pub(super) topic_turns: Turns<TopicId>,
     pub(super) parts: Arc<Semaphore>,
     pub(super) upload_pace: Pace,
-    read_pace: Pace,
+    pub(super) read_pace: Pace,
     partition_turns: Turns<TopicPartition>,
-    damaged: Mutex<BTreeMap<(TopicPartition, u64), DamagedBundle>>,
+    pub(super) damage: KnownDamage,
 }
 
 /// A node's access to the bundles in its bucket. A clone is the same store.
@@ -153,7 +139,7 @@ impl BundleStore {
             upload_pace: Pace::new(settings.upload_rate.0),
             read_pace: Pace::new(settings.read_rate.0),
             partition_turns: Turns::new(1),
-            damaged: Mutex::default(),
+            damage: KnownDamage::default(),
             settings,
         }))
     }
@@ -224,7 +210,7 @@ impl BundleStore {
         let list = self.0.bucket.get(&name, None).await.and_then(|object| {
             ChunkList::decode(object, bundle).map_err(|why| wrong_object(&name, why))
         });
-        list.inspect_err(|error| self.note_damage(folder, bundle, bundle.base_offset, error))
+        list.inspect_err(|error| self.0.damage.note(folder, bundle, bundle.offsets(), error))
     }
 
     /// Reads the frames of a chunk from the bucket.
@@ -244,7 +230,7 @@ impl BundleStore {
             let verify = move || verify_chunk(&frames, &chunk).map(|()| frames);
             self.0.compute.run(verify).await.map_err(|why| wrong_object(&name, why))
         };
-        let note = |error: &BucketError| self.note_damage(folder, bundle, chunk.base_offset, error);
+        let note = |error: &BucketError| self.0.damage.note(folder, bundle, chunk.offsets(), error);
         verified.await.inspect_err(note)
     }
 
@@ -280,42 +266,10 @@ impl BundleStore {
         Ok(())
     }
 
-    fn note_damage(
-        &self,
-        folder: PartitionFolder,
-        bundle: &Bundle,
-        offset: i64,
-        error: &BucketError,
-    ) {
-        let mut damaged = self.0.damaged.lock();
-        if error.is_damage() && damaged.len() < MOST_DAMAGED {
-            let found = DamagedBundle { folder, bundle: *bundle, offset, what: error.to_string() };
-            damaged.entry((folder.at, bundle.generation)).or_insert(found);
-        }
-    }
-
-    /// Returns the damage that reads have met, and forgets that of the bundles which are not
-    /// `needed` any more.
-    pub fn damaged(&self, needed: impl Fn(&DamagedBundle) -> bool) -> Vec<DamagedBundle> {
-        let all: Vec<DamagedBundle> = self.0.damaged.lock().values().cloned().collect();
-        let (kept, gone): (Vec<_>, Vec<_>) = all.into_iter().partition(needed);
-        gone.iter().for_each(|gone| self.forget_damage(gone));
-        kept
-    }
-
-    /// Reads a damaged offset again, and forgets the damage if somebody has mended it.
-    pub async fn recheck(&self, damage: &DamagedBundle) {
-        let DamagedBundle { folder, ref bundle, offset, .. } = *damage;
-        let Ok(list) = self.download_list(folder, bundle).await else { return };
-        if let Some(chunk) = list.above(offset).first()
-            && self.download_chunk(folder, bundle, *chunk).await.is_ok()
-        {
-            self.forget_damage(damage);
-        }
-    }
-
-    fn forget_damage(&self, damage: &DamagedBundle) {
-        self.0.damaged.lock().remove(&(damage.folder.at, damage.bundle.generation));
+    /// Returns the damage that this node's reads have met.
+    #[must_use]
+    pub fn damage(&self) -> &KnownDamage {
+        &self.0.damage
     }
 }
 

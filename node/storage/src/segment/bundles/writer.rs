@@ -54,7 +54,7 @@ impl BundleStore {
     /// Begins an upload that extends a bundle. The id must be random.
     ///
     /// # Errors
-    /// If the bundle's list cannot be read.
+    /// If the bundle's list or its last chunk cannot be read.
     pub async fn extend(
         &self,
         folder: PartitionFolder,
@@ -62,6 +62,9 @@ impl BundleStore {
         last: &Bundle,
     ) -> Result<BundleWriter, BucketError> {
         let list = self.download_list(folder, last).await?;
+        if let Some(chunk) = list.chunks.last() {
+            self.download_chunk(folder, last, *chunk).await?;
+        }
         Ok(BundleWriter::new(self, folder, Bundle { upload, ..*last }, list))
     }
 

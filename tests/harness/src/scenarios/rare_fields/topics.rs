@@ -70,6 +70,17 @@ pub(super) async fn inspect(caller: &mut FieldCaller, topic: &TopicRef) -> Check
     let one = v1!(LeaderMove { topic: topic.clone(), partition: 1, to_node: caller.draw(1..4) });
     caller.send(&v1::TransferLeadersRequest { moves: vec![one], timeout_ms }).await?;
     caller.send(&v1!(DescribeTiersRequest { topic: topic.clone() })).await?;
+    caller
+        .send(&v1!(VerifyBundlesRequest {
+            topic: topic.clone(),
+            partition: 1,
+            read_from_offset: 1
+        }))
+        .await?;
+    let repair = v1! { RepairBundleRequest {
+        topic: topic.clone(), partition: 1, from_offset: 1, accept_loss: true,
+    } };
+    caller.send(&repair).await?;
     caller.send(&v1::VerifyReplicasRequest { topics, timeout_ms }).await?;
     caller.send(&v1::VerifyStateRequest { timeout_ms }).await
 }
