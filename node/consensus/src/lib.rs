@@ -65,6 +65,7 @@ pub use raft::feature_gate::FeatureGate;
 pub use raft::observer::{ApplyObserver, Leadership};
 pub use raft::proposal::{Committed, OutcomeLost, ProposeError};
 pub use repair::recovery::held_checkpoint::HeldCheckpoint;
+pub use repair::recovery::offloaded::OffloadedRecords;
 pub use repair::recovery::restore::{RestoreError, RestoreOptions, RestorePlan};
 pub use repair::recovery::{
     Kept, OfflineNode, Recovery, RecoveryError, ReplicaDefect, VoterState, list_forgotten,

@@ -9,9 +9,11 @@ use futures::future::BoxFuture;
 use waymark_node_config::Config;
 use waymark_node_consensus::env::Env;
 use waymark_node_consensus::{
-    Identity, NetworkOptions, NodeInfo, OfflineNode, Recovery, RecoveryError, StartError,
-    list_forgotten, recognise, topic_names,
+    Identity, NetworkOptions, NodeInfo, OfflineNode, OffloadedRecords, Recovery, RecoveryError,
+    StartError, list_forgotten, recognise, topic_names,
 };
+use waymark_node_storage::bucket::BucketError;
+use waymark_node_storage::bundles::BundleStore;
 use waymark_node_storage::journal::{Journal, JournalOptions};
 use waymark_node_storage::shard_store::Store;
 use waymark_proto::ids::{NodeId, ShardId, TopicId};
@@ -29,6 +31,7 @@ pub struct StoppedNode {
     dial: Arc<dyn Dial>,
     journal: Journal,
     store: Store,
+    bundles: Option<BundleStore>,
 }
 
 impl StoppedNode {
@@ -52,7 +55,9 @@ impl StoppedNode {
         let journal = Journal::open(Arc::clone(&env.disk), journal).await?;
         let store = Store::open(env.disk, env.tables, options::store(config)).await?;
         let network = options::consensus(config).network;
-        let stopped = Self { identity, nodes, network, dial: env.dial, journal, store };
+        let bundles =
+            env.bucket.map(|bucket| BundleStore::new(bucket, config.bucket.clone(), env.compute));
+        let stopped = Self { identity, nodes, network, dial: env.dial, journal, store, bundles };
         list_forgotten(&stopped.offline()).await?;
         Ok(stopped)
     }
@@ -74,6 +79,26 @@ impl StoppedNode {
         gone: &'a BTreeSet<NodeId>,
     ) -> BoxFuture<'a, Result<Recovery, RecoveryError>> {
         async move { Recovery::plan(&self.offline(), shard, gone).await }.boxed()
+    }
+
+    /// Compares a replica with the bucket. With `protects`, keeps sweeps away from the records that
+    /// only the bucket has.
+    ///
+    /// # Errors
+    /// Fails if the bucket does, or is not the cluster's.
+    pub fn check_offloaded<'a>(
+        &'a self,
+        recovery: &'a Recovery,
+        protects: bool,
+    ) -> BoxFuture<'a, Result<OffloadedRecords, BucketError>> {
+        Box::pin(async move {
+            let store = self.bundles.as_ref();
+            let found = OffloadedRecords::check(&self.offline(), store, recovery).await?;
+            if let Some(store) = store.filter(|_| protects) {
+                found.protect(store).await?;
+            }
+            Ok(found)
+        })
     }
 
     /// Returns the topic names in the local catalog.

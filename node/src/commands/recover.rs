@@ -2,18 +2,23 @@
 //! the operator's output and confirmation; `consensus` decides which recoveries are allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use serde_json::{Value, json};
 use waymark_client::cli::OutputFormat;
-use waymark_node::consensus::{Recovery, RecoveryError, VoterState};
+use waymark_node::consensus::{Kept, OffloadedRecords, Recovery, RecoveryError, VoterState};
 use waymark_node::node::StoppedNode;
+use waymark_node::storage::bucket::BucketError;
 use waymark_node::storage::raft_record::LogId;
 use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 
 use super::{CommandFailure, node, run_async};
+
+/// What the bucket has of a shard, or why that is unknown.
+type BucketFindings = Result<OffloadedRecords, BucketError>;
 
 /// Recover shards that lost a majority of their replicas from this node, which must be stopped.
 ///
@@ -106,8 +111,9 @@ async fn recover(
             Err(error) => return Err(CommandFailure(error.to_string())),
         }
     }
+    let all = with_bucket(stopped, all, arguments.accept_loss).await;
     if arguments.accept_loss {
-        for recovery in &all {
+        for (recovery, _) in &all {
             let done = recovery.execute().await;
             done.map_err(|error| {
                 let shard = recovery.shard;
@@ -119,15 +125,34 @@ async fn recover(
     }
     let names = stopped.topic_names().await;
     if arguments.json || arguments.output == OutputFormat::Json {
-        let shards: Vec<Value> = all.iter().map(|plan| as_json(plan, &names)).collect();
+        let shards: Vec<Value> =
+            all.iter().map(|(plan, bucket)| as_json(plan, bucket, &names)).collect();
         let (done, not) = (arguments.accept_loss, passed_over);
         print_json!(json!({ "recovered": done, "shards": shards, "not_recoverable_here": not }));
     } else {
-        all.iter().for_each(|plan| show(plan, &names));
+        all.iter().for_each(|(plan, bucket)| show(plan, bucket, &names));
         passed_over.iter().for_each(|why| print_line!("Not here: {why}."));
         print_line!("{}", verdict(all.len(), arguments.accept_loss));
     }
     Ok(())
+}
+
+/// Checks the bucket for each shard. A bucket that fails must not keep the other topics down, so it
+/// prevents no recovery, and is not waited for twice.
+async fn with_bucket(
+    stopped: &StoppedNode,
+    recoveries: Vec<Recovery>,
+    protects: bool,
+) -> Vec<(Recovery, BucketFindings)> {
+    let mut all: Vec<(Recovery, BucketFindings)> = Vec::new();
+    for recovery in recoveries {
+        let findings = match all.last() {
+            Some((_, Err(error))) => Err(error.clone()),
+            _ => stopped.check_offloaded(&recovery, protects).await,
+        };
+        all.push((recovery, findings));
+    }
+    all
 }
 
 /// Plans a shard's recovery. A node that was declared gone may answer, because its supervisor has
@@ -176,7 +201,7 @@ fn verdict(shards: usize, done: bool) -> String {
     }
 }
 
-fn show(recovery: &Recovery, names: &BTreeMap<TopicId, String>) {
+fn show(recovery: &Recovery, bucket: &BucketFindings, names: &BTreeMap<TopicId, String>) {
     print_line!("shard {}: kept up to {}", recovery.shard, entry(&recovery.last));
     for (replica, condition) in &recovery.voters {
         print_line!("  replica {replica:<8} {}", reported(condition));
@@ -186,7 +211,20 @@ fn show(recovery: &Recovery, names: &BTreeMap<TopicId, String>) {
         None => format!("{topic}/{partition}"),
     };
     for kept in &recovery.kept {
-        print_line!("  {} is kept up to offset {}, exclusive", name(&kept.at), kept.end);
+        print_line!("  {} {}", name(&kept.at), fate(kept, bucket));
+    }
+    for (folder, offsets) in bucket.iter().flat_map(|found| &found.beyond_end) {
+        print_line!(
+            "  LOST: offsets {} of {}. The bucket has records of them in {}, which sweeps will spare",
+            inclusive(offsets),
+            name(&folder.at),
+            folder.name()
+        );
+    }
+    if let Err(error) = bucket {
+        print_line!(
+            "  UNKNOWN: what the bucket has, because it cannot be checked: {error}. Sweeps will delete what only the lost replicas named there, so copy it before this node starts"
+        );
     }
     for missing in recovery.missing.iter().map(name) {
         print_line!(
@@ -197,9 +235,41 @@ fn show(recovery: &Recovery, names: &BTreeMap<TopicId, String>) {
         Some(last) => print_line!(
             "  LOST: the log that a lost replica had up to entry {last}, acknowledged writes included"
         ),
+        None if !recovery.missing.is_empty() || !bucket.as_ref().is_ok_and(is_as_named) => {}
         None => print_line!(
             "  lost: nothing that is known of; a disk that is gone, or a log in doubt, may have had more"
         ),
+    }
+}
+
+fn is_as_named(found: &OffloadedRecords) -> bool {
+    found.unreadable.is_empty() && found.beyond_end.is_empty()
+}
+
+fn inclusive(offsets: &Range<i64>) -> String {
+    format!("{} to {}", offsets.start, offsets.end - 1)
+}
+
+/// Returns the offsets of a partition whose objects are not in the bucket, if that is known.
+fn unreadable<'a>(kept: &Kept, bucket: &'a BucketFindings) -> Option<&'a [Range<i64>]> {
+    match bucket {
+        Ok(found) => Some(found.unreadable.get(&kept.at).map_or(&[], Vec::as_slice)),
+        Err(_) => kept.bundles.is_empty().then_some(&[]),
+    }
+}
+
+fn fate(kept: &Kept, bucket: &BucketFindings) -> String {
+    let end = kept.end;
+    match unreadable(kept, bucket) {
+        Some([]) => format!("is kept up to offset {end}, exclusive"),
+        Some(ranges) => format!(
+            "ends at offset {end}, but offsets {} are UNREADABLE: their objects have left the bucket. \
+             Once the cluster runs, `waymark cluster bucket repair` takes what newer objects have of them",
+            ranges.iter().map(inclusive).collect::<Vec<_>>().join(", ")
+        ),
+        None => {
+            format!("ends at offset {end}, and it is UNKNOWN whether its offloaded records exist")
+        }
     }
 }
 
@@ -222,7 +292,11 @@ fn reported(condition: &VoterState) -> String {
     }
 }
 
-fn as_json(recovery: &Recovery, names: &BTreeMap<TopicId, String>) -> Value {
+fn as_json(
+    recovery: &Recovery,
+    bucket: &BucketFindings,
+    names: &BTreeMap<TopicId, String>,
+) -> Value {
     let replica = |(id, condition): (&waymark_proto::ids::ReplicaId, &VoterState)| {
         let (condition, why, last, lost_to) = match condition {
             VoterState::Here => ("here", None, Some(recovery.last), None),
@@ -234,10 +308,10 @@ fn as_json(recovery: &Recovery, names: &BTreeMap<TopicId, String>) -> Value {
             "last_entry": last.map(|id| id.index), "last_term": last.map(|id| id.term), "had_entries_to": lost_to,
         })
     };
-    let partition = |kept: &waymark_node::consensus::Kept| {
+    let partition = |kept: &Kept| {
         json!({
             "topic": names.get(&kept.at.topic), "topic_id": kept.at.topic.to_string(), "partition": kept.at.partition.0,
-            "end_offset": kept.end,
+            "end_offset": kept.end, "unreadable_offsets": unreadable(kept, bucket),
         })
     };
     let missing = |missing: &TopicPartition| {
@@ -245,7 +319,12 @@ fn as_json(recovery: &Recovery, names: &BTreeMap<TopicId, String>) -> Value {
             "topic": names.get(&missing.topic), "topic_id": missing.topic.to_string(), "partition": missing.partition.0,
         })
     };
+    let only_in_bucket = bucket.iter().flat_map(|found| &found.beyond_end);
+    let only_in_bucket = only_in_bucket
+        .map(|(folder, offsets)| json!({ "folder": folder.name(), "offsets": offsets }));
     json!({
+        "bucket_error": bucket.as_ref().err().map(ToString::to_string),
+        "only_in_bucket": only_in_bucket.collect::<Vec<_>>(),
         "shard": recovery.shard.0,
         "kept_to_entry": recovery.last.index,
         "lost_to_entry": recovery.lost_up_to(),

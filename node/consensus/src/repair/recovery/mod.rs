@@ -10,6 +10,7 @@
 
 mod counters;
 pub(crate) mod held_checkpoint;
+pub(crate) mod offloaded;
 mod replay;
 pub(crate) mod restore;
 mod voter_state;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use waymark_node_base::mutants;
+use waymark_node_state::tiering::{Bundle, RemoteLog};
 use waymark_node_state::{Catalog, ShardState, majority};
 use waymark_node_storage::journal::{Journal, JournalError, ReplicaDoubt, ShardLog};
 use waymark_node_storage::raft_record::{EntryKind, LogEntry, LogId, Vote};
@@ -150,6 +152,8 @@ pub struct Kept {
     pub at: TopicPartition,
     /// The first offset that the replica does not have.
     pub end: i64,
+    /// Its offloaded records, of which the replica has only the names.
+    pub bundles: Vec<Bundle>,
 }
 
 /// Storage and configuration of the stopped node on which a shard is recovered.
@@ -350,5 +354,9 @@ async fn voter_sets(
 }
 
 fn kept(state: &ShardState) -> Vec<Kept> {
-    state.partitions().map(|(at, view)| Kept { at, end: view.next_offset }).collect()
+    let kept = state.partitions().map(|(at, view)| {
+        let bundles = view.remote.into_iter().flat_map(RemoteLog::bundles).copied().collect();
+        Kept { at, end: view.next_offset, bundles }
+    });
+    kept.collect()
 }
