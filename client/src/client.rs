@@ -218,6 +218,20 @@ impl Client {
         self.shared.any_node(Operation::quick(what, allowed), attempt).await
     }
 
+    /// Like [`Self::call`], for a call at which a healthy node may work for this long.
+    pub(crate) async fn slow_call<T, F>(
+        &self,
+        what: &'static str,
+        allowed: Duration,
+        attempt: impl Fn(NodeLink, Duration) -> F,
+    ) -> Result<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        let operation = Operation { what, allowed, repeat: Repeat::Harmless, patience: allowed };
+        self.shared.any_node(operation, attempt).await
+    }
+
     /// Returns the cached topic, or looks it up within `allowed`.
     pub(crate) async fn topic(&self, name: &Arc<str>, allowed: Duration) -> Result<TopicView> {
         if let Some(topic) = self.shared.metadata.topic(name) {

@@ -63,6 +63,7 @@ mod rpc;
 mod server_error;
 mod unreachable;
 
+pub use admin::OffloadedDamage;
 pub use admin::{AUDIT_TOPIC, AuditStatus};
 pub use admin::{
     AccessChanged, Acl, AclList, AclOperation, AclResource, AclTest, HistoryEntry, Quota, User,

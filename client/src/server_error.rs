@@ -86,6 +86,7 @@ call_answers! {
     GetMetricHistoryResponse FetchResponse InitWriterResponse ListTransactionsResponse
     TransactionDescription ShareHeartbeatResponse ReceiveResponse SettleResponse RedriveResponse
     DescribeSharePartitionsResponse GroupConfigsResponse DescribeTiersResponse CheckBucketResponse
+    VerifyBundlesResponse RepairBundleResponse
     ListLimitsResponse ClaimBucketResponse DescribeAuditResponse
 }
 

@@ -16,6 +16,7 @@
 //! - `backup` reads the files of a shard.
 //! - `limits`: the limits of tenants, and their use.
 //! - `bucket` describes tiered topics, and checks and claims the bucket.
+//! - `bundles` verifies and repairs offloaded records.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
 //! - `explain` explains a group's behaviour from the results of the group calls.
@@ -28,6 +29,7 @@ mod audit;
 mod audit_search;
 mod backup;
 mod bucket;
+mod bundles;
 mod cluster;
 mod compaction;
 mod configs;
@@ -62,6 +64,7 @@ pub use audit::{AUDIT_TOPIC, AuditStatus};
 pub use audit_search::{AuditEntries, AuditEntry, AuditSearch};
 pub use backup::ShardReader;
 pub use bucket::{BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket, PartitionTiers};
+pub use bundles::OffloadedDamage;
 pub use compaction::{Erasure, PartitionCompaction};
 #[cfg(feature = "cli")]
 pub(crate) use explain::words;

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::Context;
+use super::bucket_repair::{self, RepairArguments};
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{listed, or_dash, printable, rendered, table};
 use crate::admin::words::rfc3339;
@@ -28,6 +29,8 @@ enum BucketCommand {
         #[arg(long)]
         accept_loss: bool,
     },
+    /// Write the damaged bundles of a topic again, with every record that the bucket still has
+    Repair(RepairArguments),
 }
 
 #[derive(Debug, Serialize)]
@@ -52,6 +55,9 @@ pub(super) async fn run(
     arguments: &BucketArguments,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
+    if let Some(BucketCommand::Repair(arguments)) = &arguments.command {
+        return bucket_repair::run(admin, arguments, context).await;
+    }
     if let Some(BucketCommand::Claim { accept_loss }) = arguments.command {
         if accept_loss {
             admin.claim_bucket().await?;

@@ -23,6 +23,7 @@ macro_rules! print_note {
 mod access;
 mod bench;
 mod bucket;
+mod bucket_repair;
 mod call;
 mod cluster;
 mod consume;
@@ -38,6 +39,7 @@ mod login;
 mod measure;
 mod moment;
 mod nodes;
+mod offloaded;
 mod offset_arg;
 mod offsets;
 mod output;

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
+use super::offloaded::{self, OffloadedVerdict};
 use super::output::{rendered, table};
 use crate::admin::{Admin, ReplicaComparison};
 use crate::error::ErrorCode;
@@ -17,6 +18,9 @@ pub struct VerifyArguments {
     /// Only these topics
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
+    /// Also read every offloaded record from the bucket. Without this, only known damage there shows
+    #[arg(long)]
+    offloaded: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -25,6 +29,8 @@ struct Verified {
     partitions: Vec<PartitionOutput>,
     /// The state other than records; compared only if no topic is named.
     state: Vec<StateOutput>,
+    /// The partitions with records in the bucket.
+    offloaded: Vec<OffloadedVerdict>,
 }
 
 #[derive(Debug, Serialize)]
@@ -91,9 +97,13 @@ pub(super) async fn run(
     let (verdicts, state) = join!(admin.verify_replicas(&arguments.topics), of_state);
     let (partitions, state): (Vec<PartitionOutput>, _) =
         (verdicts?.into_iter().map(Into::into).collect(), state?);
-    let identical = partitions.iter().all(|verdict| verdict.identical)
+    let mut topics: Vec<String> = partitions.iter().map(|verdict| verdict.topic.clone()).collect();
+    topics.dedup();
+    let offloaded = Box::pin(offloaded::verify(admin, topics, arguments.offloaded)).await?;
+    let identical = !offloaded.iter().any(OffloadedVerdict::has_failed)
+        && partitions.iter().all(|verdict| verdict.identical)
         && state.iter().all(|verdict| verdict.identical);
-    let reported = Verified { identical, partitions, state };
+    let reported = Verified { identical, partitions, state, offloaded };
     context.out.either(&reported, verified)?;
     Ok(if identical { Exit::Done } else { Exit::Different })
 }
@@ -137,7 +147,7 @@ fn verified(reported: &Verified) -> String {
     if !reported.state.is_empty() && reported.state.iter().all(|verdict| verdict.identical) {
         text.push_str("\ntopics, groups and committed offsets: all replicas are identical");
     }
-    text
+    [vec![text], offloaded::lines(&reported.offloaded)].concat().join("\n")
 }
 
 /// Abbreviates a digest for comparison by eye. The JSON output has the full digest.
@@ -158,8 +168,12 @@ mod tests {
             range: (0, 5),
             replicas: vec![crate::ReplicaDigest { node_id: 2, digest: String::new() }],
         };
-        let reported =
-            Verified { identical: false, partitions: vec![verdict.into()], state: Vec::new() };
+        let reported = Verified {
+            identical: false,
+            partitions: vec![verdict.into()],
+            state: Vec::new(),
+            offloaded: Vec::new(),
+        };
         assert!(verified(&reported).contains("2:no answer"), "{}", verified(&reported));
         let json = serde_json::to_value(&reported).unwrap();
         assert_eq!(json["partitions"][0]["replicas"][0]["digest"], serde_json::Value::Null);

@@ -1,0 +1,110 @@
+//! `cluster bucket repair`: shows which offloaded records are lost, and gives up only those.
+
+use std::ops::Range;
+
+use clap::Args;
+use serde::Serialize;
+
+use super::Context;
+use super::exit::{EXIT_CODES, Exit, Failure};
+use super::offloaded::offsets_text;
+use super::output::printable;
+use crate::admin::Admin;
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct RepairArguments {
+    /// The topic that `cluster health` names
+    topic: String,
+    /// Give up the records that the bucket no longer has. Without this, the command only lists them
+    #[arg(long)]
+    accept_loss: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct RepairOutput {
+    topic: String,
+    compacted: bool,
+    /// Whether the bundles were replaced.
+    repaired: bool,
+    /// Those with damage or an error.
+    partitions: Vec<PartitionRepair>,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct PartitionRepair {
+    partition: i32,
+    bundles: usize,
+    lost_offsets: Vec<Range<i64>>,
+    /// Why the repair has ended after those bundles.
+    error: Option<String>,
+}
+
+pub(super) async fn run(
+    admin: &Admin,
+    arguments: &RepairArguments,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    let RepairArguments { ref topic, accept_loss } = *arguments;
+    let compacted = admin.describe_configs(topic).await?.is_compacted();
+    let mut partitions = Vec::new();
+    let mut first_error = None;
+    for partition in 0..admin.count_partitions(topic).await?.unwrap_or(0) {
+        let mut repair = PartitionRepair { partition, ..PartitionRepair::default() };
+        let note = |lost: &[Range<i64>]| {
+            repair.bundles += 1;
+            repair.lost_offsets = lost.to_vec();
+        };
+        let outcome =
+            admin.repair_offloaded(&(topic.as_str(), partition).into(), accept_loss, note).await;
+        repair.error = outcome.as_ref().err().map(ToString::to_string);
+        first_error = first_error.or(outcome.err());
+        if repair.bundles > 0 || repair.error.is_some() {
+            partitions.push(repair);
+        }
+    }
+    let has_damage = partitions.iter().any(|repair| repair.bundles > 0);
+    if has_damage || first_error.is_none() {
+        let output = RepairOutput {
+            topic: topic.clone(),
+            compacted,
+            repaired: accept_loss && has_damage,
+            partitions,
+        };
+        context.out.either(&output, repair_text)?;
+    }
+    match first_error {
+        Some(error) => Err(error.into()),
+        None if has_damage && !accept_loss => Ok(Exit::Different),
+        None => Ok(Exit::Done),
+    }
+}
+
+fn repair_text(output: &RepairOutput) -> String {
+    if output.partitions.is_empty() {
+        return "No object is missing, short or known to be damaged. `waymark cluster verify --offloaded` reads every byte.".to_owned();
+    }
+    let mut lines = Vec::new();
+    for PartitionRepair { partition, bundles, lost_offsets, error } in &output.partitions {
+        let name = format!("{}/{partition}", output.topic);
+        if !lost_offsets.is_empty() {
+            lines.push(format!("{name}: offsets {} are LOST", offsets_text(lost_offsets)));
+        } else if *bundles > 0 {
+            lines.push(format!("{name}: the bucket has objects for all damaged offsets"));
+        }
+        lines.extend(error.iter().map(|why| format!("{name}: NOT finished: {}", printable(why))));
+    }
+    if output.compacted {
+        lines.push("The topic is compacted: a key may lose its newest value, and a deleted or erased key may return.".to_owned());
+    }
+    let verdict = match output.repaired {
+        true => {
+            "The bundles were written again. Readers skip the lost offsets, and all other records keep theirs. Take a new backup."
+        }
+        false => {
+            "Nothing has changed. If no copy of the objects exists, repeat the command with --accept-loss. It keeps all other records."
+        }
+    };
+    lines.push(verdict.to_owned());
+    lines.join("\n")
+}
