@@ -17,11 +17,11 @@ use crate::resources::only_development_cluster;
 use crate::restarts::free_base_port;
 use crate::running::Running;
 
-fn url_of(folder: &Path) -> String {
+pub(super) fn url_of(folder: &Path) -> String {
     format!("file://{}", folder.display())
 }
 
-async fn start_with_folder() -> (TempDir, Cluster) {
+pub(super) async fn start_with_folder() -> (TempDir, Cluster) {
     let bucket = tempfile::tempdir().unwrap();
     let cluster = cluster_with(&format!("url = '{}'", url_of(bucket.path()))).begin().await;
     create_tiered_topic(&cluster).await;
@@ -29,7 +29,7 @@ async fn start_with_folder() -> (TempDir, Cluster) {
 }
 
 /// Returns the files of the objects that hold records.
-async fn parts(root: &Path) -> Vec<PathBuf> {
+pub(super) async fn parts(root: &Path) -> Vec<PathBuf> {
     let bucket = open(&format!("url = '{}'", url_of(root)), &[], "no server");
     let names: Vec<String> =
         bucket.list("").map_ok(|object| object.name).try_collect().await.unwrap();

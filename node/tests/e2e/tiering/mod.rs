@@ -4,6 +4,7 @@
 mod contract;
 mod folder;
 mod guide;
+mod mishaps;
 mod refusals;
 mod s3;
 mod s3_server;

@@ -318,6 +318,8 @@ pub const TABLE: &[Mutant] = &[
     mutant("stale-offload", "G1", Profile::BucketOutages, Breaks("S36"), 1),
     mutant("sweep-unfenced", "G1", Profile::BucketOutages, Breaks("S36"), 1),
     mutant("sweep-ignores-lock", "G1", Profile::BucketClaims, Breaks("S36"), 1),
+    mutant("sweep-outruns-voter", "G1", Profile::BucketDamage, Breaks("S36"), 1),
+    mutant("damage-forgotten", "G6", Profile::BucketDamage, Says("a repair of"), 1),
     mutant("sweep-ignores-backups", "G1", Profile::BucketBackups, Says("backup is not whole"), 1),
     mutant("restore-shares-objects", "G1", Profile::BucketBackups, Says("lacks its objects"), 1),
     mutant("folder-unshared", "G1", Profile::BucketClaims, Breaks("S36"), 1),

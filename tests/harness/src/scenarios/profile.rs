@@ -80,6 +80,7 @@ profiles! {
     QueueResets = super::queues::resets::SCENARIO,
     BucketOutages = super::tiering::outages::SCENARIO,
     BucketClaims = super::tiering::claims::SCENARIO,
+    BucketDamage = super::tiering::damage::SCENARIO,
     BucketCompaction = super::tiering::compaction::SCENARIO,
     BucketBackups = super::tiering::backups::SCENARIO,
     Revocation = super::revocation::SCENARIO,

@@ -3,6 +3,7 @@
 pub(super) mod backups;
 pub(super) mod claims;
 pub(super) mod compaction;
+pub(super) mod damage;
 pub(super) mod outages;
 
 use std::sync::Arc;
