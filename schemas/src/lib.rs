@@ -4,21 +4,27 @@
 //! | file | owns |
 //! |---|---|
 //! | `model` | references, errors and bounds |
+//! | `branches` | what the JSON of a record leaves open |
 //! | `avro`, `protobuf`, `json` | one format each |
 
 mod avro;
+mod branches;
 mod json;
 mod model;
 mod protobuf;
+#[cfg(test)]
+mod tests;
 
 pub use waymark_proto::schemas::SchemaType;
 
 use self::avro::AvroSchema;
+pub use self::branches::Branches;
+use self::branches::GivenBranches;
 use self::json::JsonSchema;
 use self::model::SchemaResult;
 pub use self::model::{
-    HIDDEN_BYTES, Incompatibility, MAX_REFERENCES, MAX_TEXT_BYTES, MAX_TOTAL_BYTES, Referenced,
-    SchemaError, Sides,
+    DecodeOptions, DecodedValue, EncodedValue, HIDDEN_BYTES, Incompatibility, MAX_REFERENCES,
+    MAX_TEXT_BYTES, MAX_TOTAL_BYTES, Referenced, SchemaError, Sides,
 };
 use self::protobuf::ProtobufSchema;
 
@@ -142,15 +148,21 @@ impl Schema {
         in_any_format!(self, parsed => parsed.decode(payload))
     }
 
-    /// As [`Self::decode`], with [`HIDDEN_BYTES`] for Base64, in which no mask finds a field.
+    /// As [`Self::decode`], with options.
     ///
     /// # Errors
     /// As there.
-    pub fn decode_without_bytes(&self, payload: &[u8]) -> SchemaResult<String> {
+    pub fn decode_with(
+        &self,
+        payload: &[u8],
+        options: DecodeOptions,
+    ) -> SchemaResult<DecodedValue> {
         match &self.0 {
-            ParsedSchema::Avro(avro) => avro.decode_without_bytes(payload),
-            ParsedSchema::Protobuf(protobuf) => protobuf.decode_without_bytes(payload),
-            ParsedSchema::Json(schema) => schema.decode(payload),
+            ParsedSchema::Avro(avro) => avro.decode_with(payload, options),
+            ParsedSchema::Protobuf(protobuf) => protobuf.decode_with(payload, options),
+            ParsedSchema::Json(schema) => {
+                Ok(DecodedValue { json: schema.decode(payload)?, branches: Branches::new() })
+            }
         }
     }
 
@@ -161,7 +173,7 @@ impl Schema {
         protobuf.message_of(payload)
     }
 
-    /// Reverses [`Self::decode`]. `message` names a message of Protobuf, other than the first.
+    /// Encodes JSON alone. `message` names a message of Protobuf, other than the first.
     ///
     /// # Errors
     /// If the value does not fit the schema.
@@ -172,5 +184,25 @@ impl Schema {
             ParsedSchema::Avro(avro) => avro.encode(json),
             ParsedSchema::Json(schema) => schema.encode(json),
         }
+    }
+
+    /// Reverses [`Self::decode_with`].
+    ///
+    /// # Errors
+    /// If the value does not fit the schema, or a branch that is named.
+    pub fn encode_with(
+        &self,
+        json: &str,
+        message: Option<&str>,
+        branches: &Branches,
+    ) -> SchemaResult<EncodedValue> {
+        let sorted = Vec::from_iter(branches);
+        let given = GivenBranches::of_record(&sorted);
+        let payload = match &self.0 {
+            ParsedSchema::Avro(avro) if message.is_none() => return avro.encode_with(json, given),
+            ParsedSchema::Protobuf(protobuf) => protobuf.encode_with(json, message, given)?,
+            _ => self.encode(json, message)?,
+        };
+        Ok(EncodedValue { payload, guess: None })
     }
 }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::branches::Branches;
+
 /// The most bytes of one schema's text.
 pub const MAX_TEXT_BYTES: usize = 1 << 20;
 /// The most bytes of a schema together with all that it refers to.
@@ -26,6 +28,35 @@ pub struct Referenced<'a> {
     pub name: &'a str,
     /// The schema as it was registered.
     pub text: &'a str,
+}
+
+/// How a record is decoded.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct DecodeOptions {
+    /// Shows [`HIDDEN_BYTES`] for Base64 and for extensions, in which no mask finds a field.
+    pub hides_bytes: bool,
+    /// Fills [`DecodedValue::branches`].
+    pub names_branches: bool,
+}
+
+/// A key or a value as JSON.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DecodedValue {
+    /// One line.
+    pub json: String,
+    /// What encoding needs besides, to give the same value again.
+    pub branches: Branches,
+}
+
+/// A key or a value as bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EncodedValue {
+    /// What follows the schema's id.
+    pub payload: Vec<u8>,
+    /// Describes the first value that had no name for its branch, and fits several.
+    pub guess: Option<String>,
 }
 
 /// Why a schema or a record cannot be used. The text names the place and the cause.

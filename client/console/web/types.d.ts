@@ -54,7 +54,8 @@ interface Settings { version?: number; settings: Setting[]; dead_letter_problem?
 /** A key or a value. It is null if the record has none. `stored` has the bytes from which it was converted. */
 type Part = Maybe<{
   text?: string; base64?: string; size?: number; truncated?: boolean; masked?: boolean; hidden?: boolean;
-  schema?: { id: number; subject: Maybe<string>; version: Maybe<number>; message: Maybe<string> }; stored?: { base64: string; size: number }; problem?: string;
+  schema?: { id: number; subject: Maybe<string>; version: Maybe<number>; message: Maybe<string>; branches?: Record<string, string> };
+  stored?: { base64: string; size: number }; problem?: string;
 }>;
 interface LogRecord {
   partition: number; offset: number; timestamp: string; key: Part; value: Part; cells: Part[];

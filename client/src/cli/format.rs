@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::reading::{ShownAs, ShownPart, ShownRecord, hex};
+use super::reading::{Branches, ShownAs, ShownPart, ShownRecord, hex};
 use crate::record::ConsumerRecord;
 
 /// The help text for the tokens.
@@ -161,6 +161,8 @@ pub struct JsonRecord<'a> {
     key_error: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_message: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_branches: Option<&'a Branches>,
     /// `produce` refuses this field, so the text of a number never replaces its bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_as: Option<ShownAs>,
@@ -173,6 +175,8 @@ pub struct JsonRecord<'a> {
     value_error: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_message: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_branches: Option<&'a Branches>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_as: Option<ShownAs>,
     headers: Vec<JsonHeader<'a>>,
@@ -226,12 +230,14 @@ impl<'a> JsonRecord<'a> {
             key_schema_id: None,
             key_error: None,
             key_message: None,
+            key_branches: None,
             key_as: None,
             value: value.map(JsonContent::Text),
             value_hex,
             value_schema_id: None,
             value_error: None,
             value_message: None,
+            value_branches: None,
             value_as: None,
             headers: headers.collect(),
             masked: false,
@@ -254,6 +260,8 @@ impl<'a> From<&'a ShownRecord> for JsonRecord<'a> {
             part?.schema()?;
             serde_json::from_slice(bytes(part)?).ok().map(JsonContent::Decoded)
         };
+        let branches =
+            |part: Option<&'a ShownPart>| Some(&part?.branches).filter(|named| !named.is_empty());
         let parts @ [key, value] = [shown.key.as_ref(), shown.value.as_ref()];
         let headers = shown.headers().map(|(name, value)| JsonHeader::new(name, bytes(value)));
         let plain = Self::new(&shown.stored, parts.map(bytes), headers);
@@ -263,11 +271,13 @@ impl<'a> From<&'a ShownRecord> for JsonRecord<'a> {
             key_schema_id: key.and_then(ShownPart::schema).map(|schema| schema.id),
             key_error: key.and_then(ShownPart::problem),
             key_message: key.and_then(|part| part.message.as_deref()),
+            key_branches: branches(key),
             key_as: key.and_then(ShownPart::shown_as),
             value: decoded(value).or(plain.value),
             value_schema_id: value.and_then(ShownPart::schema).map(|schema| schema.id),
             value_error: value.and_then(ShownPart::problem),
             value_message: value.and_then(|part| part.message.as_deref()),
+            value_branches: branches(value),
             value_as: value.and_then(ShownPart::shown_as),
             masked: all.any(|part| part.is_masked),
             ..plain

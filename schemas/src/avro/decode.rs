@@ -2,6 +2,7 @@
 //!
 //! Every value adds to the JSON, so the limit of its size also bounds the time.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
 use base64::Engine as _;
@@ -11,11 +12,27 @@ use super::failure::{AvroFailure, AvroOutcome};
 use super::json::{excerpt, quote, quoted_length};
 use super::logical::{MAX_DECIMAL_BYTES, show_decimal, show_uuid};
 use super::types::{AvroId, AvroLogical, AvroRecord, AvroShape, AvroType, AvroTypes};
-use crate::model::{HIDDEN_BYTES, MAX_DEPTH, MAX_RECORD_BYTES, SchemaError, SchemaResult};
+use super::unions::UnionOverlap;
+use crate::branches::FoundBranches;
+use crate::model::{
+    DecodeOptions, DecodedValue, HIDDEN_BYTES, MAX_DEPTH, MAX_RECORD_BYTES, SchemaError,
+    SchemaResult,
+};
 
-pub(super) fn decode(types: &AvroTypes, payload: &[u8], hides_bytes: bool) -> SchemaResult<String> {
+pub(super) fn decode(
+    types: &AvroTypes,
+    payload: &[u8],
+    options: DecodeOptions,
+) -> SchemaResult<DecodedValue> {
     let out = String::with_capacity(payload.len().min(4096) * 4);
-    let mut decoder = AvroDecoder { types, rest: payload, out, hides_bytes };
+    let mut decoder = AvroDecoder {
+        types,
+        rest: payload,
+        out,
+        options,
+        found: FoundBranches::default(),
+        overlaps: BTreeMap::new(),
+    };
     if matches!(types.root().shape, AvroShape::Bytes) {
         // Confluent's serializers write a record that is only bytes without a length.
         decoder.binary(types.root(), payload.len())?;
@@ -23,7 +40,7 @@ pub(super) fn decode(types: &AvroTypes, payload: &[u8], hides_bytes: bool) -> Sc
         decoder.value(types.root, 0)?;
     }
     match decoder.rest.len() {
-        0 => Ok(decoder.out),
+        0 => Ok(DecodedValue { json: decoder.out, branches: decoder.found.into_branches() }),
         left => Err(SchemaError(format!(
             "the record ends after {} of its {} bytes: another schema may have written it",
             payload.len() - left,
@@ -36,7 +53,10 @@ struct AvroDecoder<'a> {
     types: &'a AvroTypes,
     rest: &'a [u8],
     out: String,
-    hides_bytes: bool,
+    options: DecodeOptions,
+    found: FoundBranches,
+    /// Of the unions met so far, because one may have thousands of branches.
+    overlaps: BTreeMap<AvroId, UnionOverlap>,
 }
 
 impl<'a> AvroDecoder<'a> {
@@ -69,21 +89,43 @@ impl<'a> AvroDecoder<'a> {
                 let symbol = self.choice(&all.symbols, "symbol")?;
                 quote(&mut self.out, symbol);
             }
-            AvroShape::Union(branches) => {
-                let branch = self.choice(branches, "branch")?;
-                self.value(*branch, depth)?;
-            }
+            AvroShape::Union(branches) => self.union(id, branches, depth)?,
             AvroShape::Record(record) => self.record(record, depth)?,
             AvroShape::Array(items) => self.blocks(['[', ']'], |this, index| {
-                this.value(*items, depth).map_err(|failure| failure.in_item(index))
+                this.part(index, *items, depth).map_err(|failure| failure.in_item(index))
             })?,
             AvroShape::Map(values) => self.blocks(['{', '}'], |this, _| {
                 let key = this.string()?;
                 this.out.push(':');
-                this.value(*values, depth).map_err(|failure| failure.in_item(excerpt(key)))
+                this.part(key, *values, depth).map_err(|failure| failure.in_item(excerpt(key)))
             })?,
         }
         self.check_room(0)
+    }
+
+    /// Decodes a field, an item or the value of a map's key.
+    fn part(&mut self, key: impl fmt::Display, id: AvroId, depth: usize) -> AvroOutcome {
+        let first = self.found.count();
+        self.value(id, depth)?;
+        self.found.nest(first, key);
+        Ok(())
+    }
+
+    fn union(&mut self, id: AvroId, branches: &'a [AvroId], depth: usize) -> AvroOutcome {
+        let branch = *self.choice(branches, "branch")?;
+        let start = self.out.len();
+        self.value(branch, depth)?;
+        let types = self.types;
+        let is_null = |id: &AvroId| matches!(types[*id].shape, AvroShape::Null);
+        let is_only_optional = branches.len() == 2 && branches.iter().any(is_null);
+        if self.options.names_branches && !is_only_optional {
+            let overlap =
+                self.overlaps.entry(id).or_insert_with(|| UnionOverlap::of(types, branches));
+            if overlap.covers(&self.out[start..]) {
+                self.found.name(types[branch].label());
+            }
+        }
+        Ok(())
     }
 
     fn record(&mut self, record: &AvroRecord, depth: usize) -> AvroOutcome {
@@ -93,7 +135,8 @@ impl<'a> AvroDecoder<'a> {
             self.out.push_str(if index > 0 { ",\"" } else { "\"" });
             self.out.push_str(&field.name);
             self.out.push_str("\":");
-            self.value(field.type_id, depth).map_err(|failure| failure.in_field(&field.name))?;
+            self.part(&field.name, field.type_id, depth)
+                .map_err(|failure| failure.in_field(&field.name))?;
         }
         self.out.push('}');
         Ok(())
@@ -162,7 +205,7 @@ impl<'a> AvroDecoder<'a> {
             }
             Some(AvroLogical::Decimal { scale, .. }) => show_decimal(&mut self.out, bytes, scale),
             Some(AvroLogical::Uuid) => show_uuid(&mut self.out, bytes),
-            None if self.hides_bytes => self.out.push_str(HIDDEN_BYTES),
+            None if self.options.hides_bytes => self.out.push_str(HIDDEN_BYTES),
             None => STANDARD.encode_string(bytes, &mut self.out),
         }
         self.out.push('"');
@@ -170,7 +213,7 @@ impl<'a> AvroDecoder<'a> {
     }
 
     fn check_room(&self, bytes: usize) -> AvroOutcome {
-        if self.out.len().saturating_add(bytes) > MAX_RECORD_BYTES {
+        if self.out.len().saturating_add(bytes) > MAX_RECORD_BYTES || self.found.is_too_large() {
             return Err(AvroFailure::too_large());
         }
         Ok(())

@@ -1,8 +1,9 @@
-//! Writes the bytes of a record that is given as JSON, in the form that decoding shows.
+//! Writes the bytes of a record that is given as JSON, in the form that decoding shows, or else
+//! in Avro's own.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::str::FromStr;
+use std::fmt::Display;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,7 +12,11 @@ use super::failure::{AvroFailure, AvroOutcome};
 use super::json::{AvroJson, AvroJsonKind, AvroJsonText, excerpt};
 use super::logical::{AvroNumber, decimal_bytes, uuid_bytes};
 use super::types::{AvroId, AvroLogical, AvroRecord, AvroShape, AvroType, AvroTypes, list};
-use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, MAX_STEPS, SchemaResult};
+use super::unions::{AvroBranch, candidates, float, labels, takes_kind, unwrapped};
+use crate::branches::GivenBranches;
+use crate::model::{
+    EncodedValue, MAX_DEPTH, MAX_RECORD_BYTES, MAX_STEPS, SchemaError, SchemaResult,
+};
 
 /// Trying the branches of nested unions takes exponential time, so a record gets only so many
 /// steps for each byte, beyond `MAX_STEPS`.
@@ -19,16 +24,41 @@ const STEPS_PER_BYTE: usize = 8;
 /// So many bytes, branches or fields count as one step where they are only skimmed.
 const SKIMMED_PER_STEP: usize = 8;
 
-pub(super) fn encode(types: &AvroTypes, text: &str) -> SchemaResult<Vec<u8>> {
+pub(super) fn encode(
+    types: &AvroTypes,
+    text: &str,
+    names: GivenBranches<'_>,
+) -> SchemaResult<EncodedValue> {
     let json = AvroJsonText::parse(text)?;
-    let steps_left = MAX_STEPS + STEPS_PER_BYTE * text.len();
-    let mut encoder = AvroEncoder { types, out: Vec::new(), steps_left, is_default: false };
-    if matches!(types.root().shape, AvroShape::Bytes) {
-        // Confluent's serializers write a record that is only bytes without a length.
-        return Ok(encoder.binary(types.root(), json.root())?);
+    let steps = MAX_STEPS + STEPS_PER_BYTE * text.len();
+    let mut bare = AvroEncoder { names, ..AvroEncoder::new(types, steps) };
+    let misfit = match bare.whole(json.root()) {
+        Err(misfit) if !misfit.is_limit => misfit,
+        outcome => return Ok(outcome?),
+    };
+    let own_json = Some(OwnJsonSigns::default());
+    let mut own = AvroEncoder { names, own_json, ..AvroEncoder::new(types, steps) };
+    let outcome = own.whole(json.root());
+    match own.own_json.unwrap_or_default() {
+        // Otherwise a slip in Base64 or in a decimal would pass as the characters of bytes.
+        OwnJsonSigns { is_evident: false, .. } => Err(misfit.into()),
+        OwnJsonSigns { has_bare_union: true, has_bytes: true, .. } => {
+            Err(SchemaError::new(format!(
+                "{misfit}. If this is Avro's own JSON, whose bytes are no Base64, name the branch of \
+             every union"
+            )))
+        }
+        _ => Ok(outcome?),
     }
-    encoder.value(types.root, json.root(), 0)?;
-    Ok(encoder.out)
+}
+
+/// What speaks for and against reading a text as Avro's own JSON.
+#[derive(Clone, Copy, Default)]
+struct OwnJsonSigns {
+    /// A union names its branch, or bytes have a character that nobody types.
+    is_evident: bool,
+    has_bare_union: bool,
+    has_bytes: bool,
 }
 
 struct AvroEncoder<'a> {
@@ -38,9 +68,53 @@ struct AvroEncoder<'a> {
     /// Whether the value is part of a default, where each character of a string is one byte and
     /// logical types have no form of their own.
     is_default: bool,
+    /// `None` unless the text is read as Avro's own JSON.
+    own_json: Option<OwnJsonSigns>,
+    names: GivenBranches<'a>,
+    guess: Option<String>,
+    /// Finding a guess has steps of its own, so that it never makes a record fail.
+    probe_steps_left: usize,
 }
 
-impl AvroEncoder<'_> {
+impl<'a> AvroEncoder<'a> {
+    fn new(types: &'a AvroTypes, steps: usize) -> Self {
+        Self {
+            types,
+            out: Vec::new(),
+            steps_left: steps,
+            is_default: false,
+            own_json: None,
+            names: GivenBranches::default(),
+            guess: None,
+            probe_steps_left: steps,
+        }
+    }
+
+    fn whole(&mut self, json: AvroJson<'_>) -> AvroOutcome<EncodedValue> {
+        if matches!(self.types.root().shape, AvroShape::Bytes) {
+            // Confluent's serializers write a record that is only bytes without a length.
+            self.out = self.binary(self.types.root(), json)?;
+        } else {
+            self.value(self.types.root, json, 0)?;
+        }
+        Ok(EncodedValue { payload: std::mem::take(&mut self.out), guess: self.guess.take() })
+    }
+
+    /// Encodes a field, an item or the value of a map's key.
+    fn part(
+        &mut self,
+        key: impl Display,
+        id: AvroId,
+        json: AvroJson<'_>,
+        depth: usize,
+    ) -> AvroOutcome {
+        let around = self.names;
+        self.names = around.under(key);
+        let written = self.value(id, json, depth);
+        self.names = around;
+        written
+    }
+
     fn spend(&mut self, steps: usize) -> AvroOutcome {
         let why = "trying the branches of unions and filling in defaults takes too many steps";
         let left = self.steps_left.checked_sub(steps);
@@ -56,13 +130,14 @@ impl AvroEncoder<'_> {
         }
         self.spend(1 + json.literal().len() / SKIMMED_PER_STEP)?;
         match &wanted.shape {
-            _ if !takes_kind(wanted, json) => return Err(mismatch(wanted, json)),
+            _ if !takes_kind(wanted, json.kind()) => return Err(mismatch(wanted, json)),
             AvroShape::Union(branches) => self.union(branches, json, depth)?,
             AvroShape::Record(record) => self.record(wanted, record, json, depth)?,
             AvroShape::Array(items) => {
                 self.begin_block(json.items().count())?;
                 for (index, item) in json.items().enumerate() {
-                    self.value(*items, item, depth).map_err(|failure| failure.in_item(index))?;
+                    self.part(index, *items, item, depth)
+                        .map_err(|failure| failure.in_item(index))?;
                 }
                 self.out.push(0);
             }
@@ -71,7 +146,7 @@ impl AvroEncoder<'_> {
                 for (key, member) in json.members() {
                     self.spend(key.len() / SKIMMED_PER_STEP)?;
                     self.bytes(key.as_bytes());
-                    let written = self.value(*values, member, depth);
+                    let written = self.part(&key, *values, member, depth);
                     written.map_err(|failure| failure.in_item(excerpt(&key)))?;
                 }
                 self.out.push(0);
@@ -128,8 +203,9 @@ impl AvroEncoder<'_> {
     /// Returns the content of a value of the type bytes or fixed.
     fn binary(&mut self, wanted: &AvroType, json: AvroJson<'_>) -> AvroOutcome<Vec<u8>> {
         let refuse = |why: &str| AvroFailure::because(format!("{json} {why}"));
+        let is_raw = self.is_default || self.is_own_bytes(wanted, json)?;
         match (wanted.logical, json.string()) {
-            (_, text) if self.is_default => text
+            (_, text) if is_raw => text
                 .and_then(|text| text.chars().map(|c| u8::try_from(c).ok()).collect())
                 .ok_or_else(|| refuse("is no string of characters up to U+00FF")),
             (Some(AvroLogical::Decimal { precision, scale }), text) => {
@@ -147,18 +223,48 @@ impl AvroEncoder<'_> {
         }
     }
 
+    /// Returns whether each character of a string is one byte, as in Avro's own JSON.
+    fn is_own_bytes(&mut self, wanted: &AvroType, json: AvroJson<'_>) -> AvroOutcome<bool> {
+        let Some(signs) = &mut self.own_json else { return Ok(false) };
+        let Some(text) = json.string() else { return Ok(false) };
+        match wanted.logical {
+            Some(AvroLogical::Uuid) if uuid_bytes(&text).is_some() => return Ok(false),
+            Some(AvroLogical::Decimal { .. }) if AvroNumber::parse(&text).is_some() => {
+                return Err(AvroFailure::because(format!(
+                    "{json} may be the digits of a decimal, or its bytes as in Avro's own JSON: \
+                     write the decimal as a number, without quotes"
+                )));
+            }
+            _ => {}
+        }
+        signs.has_bytes |= !text.is_empty();
+        signs.is_evident |= text.chars().any(|c| c.is_control() && !c.is_whitespace());
+        Ok(true)
+    }
+
     fn union(&mut self, branches: &[AvroId], json: AvroJson<'_>, depth: usize) -> AvroOutcome {
         self.spend(branches.len() / SKIMMED_PER_STEP)?;
-        let types = self.types;
-        let mut fitting: Vec<_> = branches.iter().copied().enumerate().collect();
-        fitting.retain(|(_, id)| takes_kind(&types[*id], json));
-        // A branch that would round a number comes last.
-        fitting.sort_by_cached_key(|(_, id)| rounds(&types[*id].shape, json));
+        if let Some(signs) = self.own_json.as_mut().filter(|_| !self.is_default) {
+            if let Some(((index, id), value)) = unwrapped(self.types, branches, json) {
+                signs.is_evident = true;
+                self.count(index);
+                return self.value(id, value, depth);
+            }
+            signs.has_bare_union |= json.kind() != AvroJsonKind::Null;
+        }
+        let name = self.names.own.filter(|_| !self.is_default);
+        let fitting = candidates(self.types, branches, json, name)?;
+        let had_guess = self.guess.is_some();
         let (start, mut closest) = (self.out.len(), None::<Box<AvroFailure>>);
-        for &(index, id) in &fitting {
+        for (tried, &(index, id)) in fitting.iter().enumerate() {
             self.out.truncate(start);
+            self.guess.take_if(|_| !had_guess);
             self.count(index);
             match self.value(id, json, depth) {
+                Ok(()) => {
+                    self.note_guess(id, &fitting[tried + 1..], json, depth);
+                    return Ok(());
+                }
                 Err(failure) if !failure.is_limit => {
                     if closest.as_ref().is_none_or(|other| other.path.len() < failure.path.len()) {
                         closest = Some(failure);
@@ -167,13 +273,36 @@ impl AvroEncoder<'_> {
                 outcome => return outcome,
             }
         }
-        let labels = list(branches.iter().map(|id| types[*id].label()));
+        let labels = labels(self.types, branches);
         let none = format!("{json} fits no branch of the union [{labels}]");
         Err(match closest {
             Some(failure) if fitting.len() == 1 || !failure.path.is_empty() => failure,
             Some(failure) => AvroFailure::because(format!("{none}: {failure}")),
             None => AvroFailure::because(none),
         })
+    }
+
+    /// Notes if a value would have fitted another branch too, and meant something else there.
+    fn note_guess(
+        &mut self,
+        taken: AvroId,
+        others: &[AvroBranch],
+        json: AvroJson<'_>,
+        depth: usize,
+    ) {
+        if self.guess.is_some() || self.is_default || json.kind() == AvroJsonKind::Number {
+            return;
+        }
+        let fresh = Self::new(self.types, self.probe_steps_left);
+        let mut probe = Self { own_json: self.own_json, probe_steps_left: 0, ..fresh };
+        let other = others
+            .iter()
+            .find(|(_, id)| probe.steps_left > 0 && probe.value(*id, json, depth).is_ok());
+        self.probe_steps_left = probe.steps_left;
+        self.guess = other.map(|(_, other)| {
+            let [taken, other] = [taken, *other].map(|id| self.types[id].label());
+            format!("{json} is written as `{taken}`, but also fits the branch `{other}`")
+        });
     }
 
     fn record(
@@ -206,7 +335,7 @@ impl AvroEncoder<'_> {
         }
         for (position, field) in fields {
             let written = match given.get(&position) {
-                Some(member) => self.value(field.type_id, *member, depth),
+                Some(member) => self.part(&field.name, field.type_id, *member, depth),
                 None => self.default(field.type_id, field.default.as_deref().unwrap_or(""), depth),
             };
             written.map_err(|failure| failure.in_field(&field.name))?;
@@ -254,23 +383,6 @@ impl AvroEncoder<'_> {
     }
 }
 
-/// Returns whether a type has any values of this kind of JSON.
-fn takes_kind(wanted: &AvroType, json: AvroJson<'_>) -> bool {
-    use AvroJsonKind as Kind;
-    use AvroShape::{Bytes, Double, Enum, Fixed, Float, Int, Long, Map, Record};
-    match (&wanted.shape, json.kind()) {
-        (AvroShape::Union(_), _)
-        | (AvroShape::Null, Kind::Null)
-        | (AvroShape::Boolean, Kind::Boolean)
-        | (Int | Long | Float | Double, Kind::Number)
-        | (Float | Double | AvroShape::String | Bytes | Fixed(_) | Enum(_), Kind::String)
-        | (AvroShape::Array(_), Kind::Array)
-        | (Map(_) | Record(_), Kind::Object) => true,
-        (_, Kind::Number) => matches!(wanted.logical, Some(AvroLogical::Decimal { .. })),
-        _ => false,
-    }
-}
-
 fn mismatch(wanted: &AvroType, json: AvroJson<'_>) -> Box<AvroFailure> {
     AvroFailure::because(format!("{json} does not fit the type {wanted}"))
 }
@@ -278,22 +390,4 @@ fn mismatch(wanted: &AvroType, json: AvroJson<'_>) -> Box<AvroFailure> {
 fn uuid(json: AvroJson<'_>) -> AvroOutcome<[u8; 16]> {
     let bytes = json.string().and_then(|text| uuid_bytes(&text));
     bytes.ok_or_else(|| AvroFailure::because(format!("{json} is no UUID")))
-}
-
-fn float<T: FromStr + Into<f64> + Copy>(json: AvroJson<'_>) -> Option<T> {
-    match json.string().as_deref() {
-        Some(word @ ("NaN" | "Infinity" | "-Infinity")) => word.parse().ok(),
-        Some(_) => None,
-        None => json.literal().parse().ok().filter(|number: &T| (*number).into().is_finite()),
-    }
-}
-
-/// Returns whether a number would come back with other digits.
-fn rounds(shape: &AvroShape, json: AvroJson<'_>) -> bool {
-    let shown = match shape {
-        AvroShape::Float => float::<f32>(json).map(|number| format!("{number:e}")),
-        AvroShape::Double => float::<f64>(json).map(|number| format!("{number:e}")),
-        _ => None,
-    };
-    shown.is_some_and(|shown| AvroNumber::parse(&shown) != AvroNumber::parse(json.literal()))
 }

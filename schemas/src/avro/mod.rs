@@ -13,6 +13,7 @@
 //! | `resolution.rs` | finds why a reader cannot read a writer |
 //! | `flaws.rs` | puts those reasons into words |
 //! | `decode.rs`, `encode.rs` | turn a record into JSON, and back |
+//! | `unions.rs` | chooses the branch for a value of JSON |
 //! | `failure.rs` | names the field at which they fail |
 
 mod canonical;
@@ -27,8 +28,12 @@ mod resolution;
 #[cfg(test)]
 mod tests;
 mod types;
+mod unions;
 
-use crate::model::{Incompatibility, Referenced, SchemaResult, Sides};
+use crate::branches::GivenBranches;
+use crate::model::{
+    DecodeOptions, DecodedValue, EncodedValue, Incompatibility, Referenced, SchemaResult, Sides,
+};
 use types::AvroTypes;
 
 /// A parsed schema, with all that it refers to.
@@ -74,15 +79,27 @@ impl AvroSchema {
 
     /// Returns a record as one line of JSON.
     pub(crate) fn decode(&self, payload: &[u8]) -> SchemaResult<String> {
-        decode::decode(&self.types, payload, false)
+        Ok(self.decode_with(payload, DecodeOptions::default())?.json)
     }
 
-    pub(crate) fn decode_without_bytes(&self, payload: &[u8]) -> SchemaResult<String> {
-        decode::decode(&self.types, payload, true)
+    pub(crate) fn decode_with(
+        &self,
+        payload: &[u8],
+        options: DecodeOptions,
+    ) -> SchemaResult<DecodedValue> {
+        decode::decode(&self.types, payload, options)
     }
 
     /// Returns the payload of a record that is given as JSON.
     pub(crate) fn encode(&self, json: &str) -> SchemaResult<Vec<u8>> {
-        encode::encode(&self.types, json)
+        Ok(self.encode_with(json, GivenBranches::default())?.payload)
+    }
+
+    pub(crate) fn encode_with(
+        &self,
+        json: &str,
+        names: GivenBranches<'_>,
+    ) -> SchemaResult<EncodedValue> {
+        encode::encode(&self.types, json, names)
     }
 }

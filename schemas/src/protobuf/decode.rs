@@ -5,15 +5,19 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use prost::Message;
-use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{
+    ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
+};
 use prost_types::{Duration, Timestamp};
 
 use super::field::{declared_fields, type_name};
 use super::record::{
-    ProtobufBudget, ProtobufShape, RecordResult, is_null, shape, take_indexes, too_large, wire_type,
+    FieldLayout, NUMBER_BRANCH, ProtobufBudget, ProtobufShape, RecordResult, UNSET_BRANCH, is_null,
+    shape, take_indexes, too_large,
 };
 use super::wire::{ProtobufWireField, WireType, take_field, take_value, take_varint, unzigzag};
-use crate::model::{HIDDEN_BYTES, MAX_RECORD_BYTES, SchemaResult};
+use crate::branches::{FoundBranches, NOT_FINITE};
+use crate::model::{DecodeOptions, DecodedValue, HIDDEN_BYTES, MAX_RECORD_BYTES, SchemaResult};
 
 /// The most values of a record, where a packed list is one. Each takes 24 bytes while it waits.
 const MAX_VALUES: usize = 1 << 20;
@@ -23,13 +27,13 @@ const TIMESTAMP_SECONDS: std::ops::Range<i64> = -62_135_596_800..253_402_300_800
 pub(super) fn decode(
     file: &FileDescriptor,
     mut payload: &[u8],
-    hides_bytes: bool,
-) -> SchemaResult<String> {
+    options: DecodeOptions,
+) -> SchemaResult<DecodedValue> {
     let message = take_indexes(file, &mut payload)?;
-    let mut decoder = ProtobufDecoder { hides_bytes, ..ProtobufDecoder::default() };
+    let mut decoder = ProtobufDecoder { options, ..ProtobufDecoder::default() };
     let whole = ProtobufWireField { number: 1, wire: WireType::LengthDelimited, bytes: payload };
     decoder.message(&message, &[whole]).map_err(|fault| fault.in_record(&message))?;
-    Ok(decoder.json)
+    Ok(DecodedValue { json: decoder.json, branches: decoder.found.into_branches() })
 }
 
 #[derive(Default)]
@@ -37,12 +41,15 @@ struct ProtobufDecoder {
     json: String,
     budget: ProtobufBudget,
     values: usize,
-    hides_bytes: bool,
+    options: DecodeOptions,
+    found: FoundBranches,
+    /// By message and number. The library would search all of a message's for each value.
+    extensions: BTreeMap<String, BTreeMap<u32, ExtensionDescriptor>>,
 }
 
 impl ProtobufDecoder {
     fn put(&mut self, text: &str) -> RecordResult {
-        if self.json.len() + text.len() > MAX_RECORD_BYTES {
+        if self.json.len() + text.len() > MAX_RECORD_BYTES || self.found.is_too_large() {
             return Err(too_large().into());
         }
         self.json.push_str(text);
@@ -52,6 +59,17 @@ impl ProtobufDecoder {
     /// Puts a comma, unless an object or an array has just begun.
     fn separate(&mut self) -> RecordResult {
         if self.json.ends_with(['{', '[']) { Ok(()) } else { self.put(",") }
+    }
+
+    fn extension(
+        &mut self,
+        message: &MessageDescriptor,
+        number: u32,
+    ) -> Option<ExtensionDescriptor> {
+        message.extensions().next()?;
+        let all = || message.extensions().map(|own| (own.number(), own)).collect();
+        let known = self.extensions.entry(message.full_name().to_owned()).or_insert_with(all);
+        known.get(&number).cloned()
     }
 
     /// The values of a message, ordered by field. A message that came in parts is their sum.
@@ -67,12 +85,15 @@ impl ProtobufDecoder {
         for mut bytes in parts.iter().map(|part| part.bytes) {
             while !bytes.is_empty() {
                 let value = take_field(&mut bytes)?;
-                let Some(field) = message.get_field(value.number) else { continue };
+                let field = message.get_field(value.number);
+                if field.is_none() && self.extension(message, value.number).is_none() {
+                    continue;
+                }
                 self.values += 1;
                 if self.values > MAX_VALUES {
                     return Err(format!("the record has more than {MAX_VALUES} values").into());
                 }
-                if let Some(oneof) = oneof(field) {
+                if let Some(oneof) = field.and_then(oneof) {
                     let run = chosen.entry(oneof).or_insert((value.number, values.len()));
                     if run.0 != value.number {
                         *run = (value.number, values.len());
@@ -106,44 +127,90 @@ impl ProtobufDecoder {
             _ => None,
         };
         if let Some(field) = only {
-            self.field(&field, &values)?;
+            let start = self.json.len();
+            self.field(&(&field).into(), &values)?;
+            if shape == ProtobufShape::AnyJson && self.options.names_branches {
+                if values.is_empty() {
+                    self.found.name(UNSET_BRANCH);
+                } else if field.name() == NUMBER_BRANCH && NOT_FINITE.contains(&&self.json[start..])
+                {
+                    self.found.name(NUMBER_BRANCH);
+                }
+            }
         } else if let Some(time) = time(shape, parts) {
             self.put(&time)?;
         } else {
-            self.put("{")?;
-            for field in declared_fields(message) {
-                let values = values_of(&field, &values);
-                if !values.is_empty() || !field.supports_presence() {
-                    self.separate()?;
-                    ["\"", field.name(), "\":"].into_iter().try_for_each(|text| self.put(text))?;
-                    self.field(&field, values).map_err(|fault| fault.in_field(field.name()))?;
-                }
-            }
-            self.put("}")?;
+            self.object(message, &values)?;
         }
         self.budget.leave();
         Ok(())
     }
 
-    fn field(&mut self, field: &FieldDescriptor, values: &[ProtobufWireField<'_>]) -> RecordResult {
-        match field.kind() {
-            Kind::Message(entry) if field.is_map() => {
-                check_wire_types(field, values)?;
-                self.map(&entry, values)
+    fn object(
+        &mut self,
+        message: &MessageDescriptor,
+        values: &[ProtobufWireField<'_>],
+    ) -> RecordResult {
+        self.put("{")?;
+        for field in declared_fields(message) {
+            let values = values_of(field.number(), values);
+            if !values.is_empty() || !field.supports_presence() {
+                self.member(field.name(), &(&field).into(), values)?;
             }
-            _ if field.is_list() => self.list(field, values),
+        }
+        for values in values.chunk_by(|one, next| one.number == next.number) {
+            let Some(extension) = self.extension(message, values[0].number) else { continue };
+            let name = format!("[{}]", extension.full_name());
+            if self.options.hides_bytes {
+                self.key(&name)?;
+                self.string(HIDDEN_BYTES)?;
+            } else {
+                self.member(&name, &(&extension).into(), values)?;
+            }
+        }
+        self.put("}")
+    }
+
+    fn key(&mut self, name: &str) -> RecordResult {
+        self.separate()?;
+        ["\"", name, "\":"].into_iter().try_for_each(|text| self.put(text))
+    }
+
+    fn member(
+        &mut self,
+        name: &str,
+        field: &FieldLayout,
+        values: &[ProtobufWireField<'_>],
+    ) -> RecordResult {
+        self.key(name)?;
+        let first = self.found.count();
+        self.field(field, values).map_err(|fault| fault.in_field(name))?;
+        self.found.nest(first, name);
+        Ok(())
+    }
+
+    fn field(&mut self, field: &FieldLayout, values: &[ProtobufWireField<'_>]) -> RecordResult {
+        match &field.kind {
+            Kind::Message(entry) if field.is_map => {
+                check_wire_types(field, values)?;
+                self.map(entry, values)
+            }
+            _ if field.is_list => self.list(field, values),
             _ => self.single(field, values),
         }
     }
 
-    fn list(&mut self, field: &FieldDescriptor, values: &[ProtobufWireField<'_>]) -> RecordResult {
-        let (wire, mut index) = (wire_type(field), 0);
+    fn list(&mut self, field: &FieldLayout, values: &[ProtobufWireField<'_>]) -> RecordResult {
+        let (wire, mut index) = (field.wire, 0);
         let is_number = !matches!(wire, WireType::LengthDelimited | WireType::StartGroup);
         self.put("[")?;
-        let mut item = |value| {
-            index += 1;
+        let mut item = |value| -> RecordResult {
             self.separate()?;
-            self.single(field, &[value]).map_err(|fault| fault.in_item(index - 1))
+            let first = self.found.count();
+            self.single(field, &[value]).map_err(|fault| fault.in_item(index))?;
+            self.found.nest(first, index);
+            index += 1;
+            Ok(())
         };
         for &value in values {
             if is_number && value.wire == WireType::LengthDelimited {
@@ -165,17 +232,18 @@ impl ProtobufDecoder {
         entry: &MessageDescriptor,
         entries: &[ProtobufWireField<'_>],
     ) -> RecordResult {
-        let (key_field, value_field) = (entry.map_entry_key_field(), entry.map_entry_value_field());
+        let key_field = FieldLayout::from(&entry.map_entry_key_field());
+        let value_field = FieldLayout::from(&entry.map_entry_value_field());
         let (mut latest, mut key_bytes) = (BTreeMap::new(), 0);
         for (position, part) in entries.iter().enumerate() {
             let values = self.split(entry, &[*part])?;
             let mut key = Self::default();
-            key.single(&key_field, values_of(&key_field, &values))?;
+            key.single(&key_field, values_of(key_field.number, &values))?;
             key_bytes += key.json.len();
             if key_bytes > MAX_RECORD_BYTES {
                 return Err(too_large().into());
             }
-            latest.insert(key.json, (position, values_of(&value_field, &values).to_vec()));
+            latest.insert(key.json, (position, values_of(value_field.number, &values).to_vec()));
         }
         let mut latest: Vec<_> = latest.into_iter().collect();
         latest.sort_unstable_by_key(|(_, (position, _))| *position);
@@ -184,27 +252,27 @@ impl ProtobufDecoder {
             self.separate()?;
             let quote = if key.starts_with('"') { "" } else { "\"" };
             [quote, &key, quote, ":"].into_iter().try_for_each(|text| self.put(text))?;
+            let first = self.found.count();
             let value = self.single(&value_field, &values);
             value.map_err(|fault| fault.in_field(key.trim_matches('"')))?;
+            if self.found.count() > first {
+                self.found.nest(first, serde_json::from_str::<String>(&key).unwrap_or(key));
+            }
         }
         self.put("}")
     }
 
     /// Puts one value: the last of a scalar, or else its default.
-    fn single(
-        &mut self,
-        field: &FieldDescriptor,
-        values: &[ProtobufWireField<'_>],
-    ) -> RecordResult {
+    fn single(&mut self, field: &FieldLayout, values: &[ProtobufWireField<'_>]) -> RecordResult {
         check_wire_types(field, values)?;
         let bytes = values.last().map_or(&[][..], |value| value.bytes);
-        match field.kind() {
-            Kind::Message(message) => self.message(&message, values),
+        match &field.kind {
+            Kind::Message(message) => self.message(message, values),
             _ if bytes.len() > MAX_RECORD_BYTES => Err(too_large().into()),
             Kind::String => self.string(str::from_utf8(bytes).map_err(|_| "it is not UTF-8")?),
-            Kind::Bytes if self.hides_bytes => self.string(HIDDEN_BYTES),
+            Kind::Bytes if self.options.hides_bytes => self.string(HIDDEN_BYTES),
             Kind::Bytes => self.string(&BASE64_STANDARD.encode(bytes)),
-            kind => self.put(&number(&kind, bytes)?),
+            kind => self.put(&number(kind, bytes)?),
         }
     }
 
@@ -223,18 +291,17 @@ impl ProtobufDecoder {
 }
 
 fn values_of<'a, 'b>(
-    field: &FieldDescriptor,
+    number: u32,
     values: &'a [ProtobufWireField<'b>],
 ) -> &'a [ProtobufWireField<'b>] {
-    let number = field.number();
     let values = &values[values.partition_point(|value| value.number < number)..];
     &values[..values.partition_point(|value| value.number == number)]
 }
 
-fn check_wire_types(field: &FieldDescriptor, values: &[ProtobufWireField<'_>]) -> RecordResult {
-    let wire = wire_type(field);
+fn check_wire_types(field: &FieldLayout, values: &[ProtobufWireField<'_>]) -> RecordResult {
+    let wire = field.wire;
     let Some(other) = values.iter().find(|value| value.wire != wire) else { return Ok(()) };
-    let kind = type_name(&field.kind());
+    let kind = type_name(&field.kind);
     Err(format!("the schema has {kind}, but the record has the wire type {:?}", other.wire).into())
 }
 

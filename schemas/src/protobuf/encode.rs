@@ -5,23 +5,25 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use prost::Message;
-use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, Syntax};
+use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 use prost_types::{Duration, Timestamp};
 use serde_json::value::RawValue;
 
 use super::field::{camel_case, oneof, type_name};
 use super::record::{
-    ProtobufBudget, ProtobufFault, ProtobufShape, RecordResult, indexes, is_null, named_message,
-    shape, too_large, wire_type,
+    FieldLayout, NUMBER_BRANCH, ProtobufBudget, ProtobufFault, ProtobufShape, RecordResult,
+    UNSET_BRANCH, indexes, is_null, named_message, shape, too_large,
 };
 use super::source::LENIENT_BASE64;
 use super::wire::{WireType, encode_varint, put_field, zigzag};
+use crate::branches::{GivenBranches, NOT_FINITE};
 use crate::model::{MAX_RECORD_BYTES, SchemaError, SchemaResult};
 
 pub(super) fn encode(
     file: &FileDescriptor,
     json: &str,
     name: Option<&str>,
+    names: GivenBranches<'_>,
 ) -> SchemaResult<Vec<u8>> {
     let message = named_message(file, name)?;
     if json.len() > MAX_RECORD_BYTES {
@@ -29,7 +31,7 @@ pub(super) fn encode(
     }
     let json: &RawValue = serde_json::from_str(json)
         .map_err(|error| SchemaError::new(format!("the record is not JSON: {error}")))?;
-    let bytes = ProtobufEncoder::default().message(&message, json.get());
+    let bytes = ProtobufEncoder::default().message(&message, json.get(), names);
     Ok([indexes(&message), bytes.map_err(|fault| fault.in_record(&message))?].concat())
 }
 
@@ -39,7 +41,12 @@ struct ProtobufEncoder {
 }
 
 impl ProtobufEncoder {
-    fn message(&mut self, message: &MessageDescriptor, json: &str) -> RecordResult<Vec<u8>> {
+    fn message(
+        &mut self,
+        message: &MessageDescriptor,
+        json: &str,
+        names: GivenBranches<'_>,
+    ) -> RecordResult<Vec<u8>> {
         self.budget.enter(message)?;
         let mut bytes = Vec::new();
         let only = match (shape(message), json.as_bytes().first()) {
@@ -55,6 +62,15 @@ impl ProtobufEncoder {
                 self.budget.leave();
                 return Ok(time.encode_to_vec());
             }
+            (ProtobufShape::AnyJson, Some(b'n')) if names.own == Some(UNSET_BRANCH) => {
+                self.budget.leave();
+                return Ok(bytes);
+            }
+            (ProtobufShape::AnyJson, _)
+                if names.own == Some(NUMBER_BRANCH) && NOT_FINITE.contains(&json) =>
+            {
+                Some(2)
+            }
             (ProtobufShape::Wrapper, _) | (ProtobufShape::AnyJson, Some(b'n')) => Some(1),
             (ProtobufShape::AnyJson, Some(b'"')) => Some(3),
             (ProtobufShape::AnyJson, Some(b't' | b'f')) => Some(4),
@@ -64,33 +80,41 @@ impl ProtobufEncoder {
             _ => None,
         };
         if let Some(field) = only.and_then(|number| message.get_field(number)) {
-            self.field(&field, json, &mut bytes)?;
+            self.field(&(&field).into(), json, names, &mut bytes)?;
         } else {
-            for (field, json) in members(message, json)?.into_values() {
-                self.field(&field, json, &mut bytes)
-                    .map_err(|fault| fault.in_field(field.name()))?;
+            for GivenField { name, field, json } in members(message, json)?.into_values() {
+                self.field(&field, json, names.under(&name), &mut bytes)
+                    .map_err(|fault| fault.in_field(&name))?;
             }
         }
         self.budget.leave();
         Ok(bytes)
     }
 
-    fn field(&mut self, field: &FieldDescriptor, json: &str, out: &mut Vec<u8>) -> RecordResult {
-        let (number, wire) = (field.number(), wire_type(field));
-        match field.kind() {
-            Kind::Message(entry) if field.is_map() => {
+    fn field(
+        &mut self,
+        field: &FieldLayout,
+        json: &str,
+        names: GivenBranches<'_>,
+        out: &mut Vec<u8>,
+    ) -> RecordResult {
+        let FieldLayout { number, wire, .. } = *field;
+        match &field.kind {
+            Kind::Message(entry) if field.is_map => {
                 for (key, json) in object(json)? {
-                    let bytes = self.entry(&entry, &key, json.get());
+                    let bytes = self.entry(entry, &key, json.get(), names.under(&key));
                     put_field(out, number, wire, &bytes.map_err(|fault| fault.in_field(&key))?);
                 }
             }
-            kind if field.is_list() => {
+            kind if field.is_list => {
                 let items = serde_json::from_str::<Vec<&RawValue>>(json);
                 let items = items.map_err(|_| expected("an array", json))?;
-                let (is_packed, mut packed) = (is_packed(field), Vec::new());
+                let mut packed = Vec::new();
                 for (index, item) in items.into_iter().enumerate() {
-                    let bytes = self.value(&kind, item.get()).map_err(|why| why.in_item(index))?;
-                    if is_packed {
+                    let bytes = self
+                        .value(kind, item.get(), names.under(index))
+                        .map_err(|why| why.in_item(index))?;
+                    if field.is_packed {
                         packed.extend(bytes);
                     } else {
                         put_field(out, number, wire, &bytes);
@@ -101,12 +125,12 @@ impl ProtobufEncoder {
                 }
             }
             kind => {
-                let bytes = self.value(&kind, json)?;
+                let bytes = self.value(kind, json, names)?;
                 let is_default = match wire {
                     WireType::LengthDelimited => bytes.is_empty(),
                     _ => bytes.iter().all(|byte| *byte == 0),
                 };
-                if field.supports_presence() || !is_default {
+                if field.has_presence || !is_default {
                     put_field(out, number, wire, &bytes);
                 }
             }
@@ -114,7 +138,13 @@ impl ProtobufEncoder {
         Ok(())
     }
 
-    fn entry(&mut self, entry: &MessageDescriptor, key: &str, json: &str) -> RecordResult<Vec<u8>> {
+    fn entry(
+        &mut self,
+        entry: &MessageDescriptor,
+        key: &str,
+        json: &str,
+        names: GivenBranches<'_>,
+    ) -> RecordResult<Vec<u8>> {
         let (key_kind, mut bytes) = (entry.map_entry_key_field().kind(), Vec::new());
         let key = match key_kind {
             Kind::String => key.as_bytes().to_vec(),
@@ -122,23 +152,42 @@ impl ProtobufEncoder {
         };
         put_field(&mut bytes, 1, key_kind.wire_type(), &key);
         let kind = entry.map_entry_value_field().kind();
-        put_field(&mut bytes, 2, kind.wire_type(), &self.value(&kind, json)?);
+        put_field(&mut bytes, 2, kind.wire_type(), &self.value(&kind, json, names)?);
         Ok(bytes)
     }
 
-    fn value(&mut self, kind: &Kind, json: &str) -> RecordResult<Vec<u8>> {
+    fn value(
+        &mut self,
+        kind: &Kind,
+        json: &str,
+        names: GivenBranches<'_>,
+    ) -> RecordResult<Vec<u8>> {
         match kind {
-            Kind::Message(message) => self.message(message, json),
+            Kind::Message(message) => self.message(message, json, names),
             _ => scalar(kind, json),
         }
     }
+}
+
+/// A member of an object, with the name that decoding gives it.
+struct GivenField<'a> {
+    name: String,
+    field: FieldLayout,
+    json: &'a str,
+}
+
+/// Finds an extension by its key in Protobuf's own JSON: its full name in brackets.
+fn extension(message: &MessageDescriptor, key: &str) -> Option<FieldLayout> {
+    let name = key.strip_prefix('[')?.strip_suffix(']')?;
+    let found = message.parent_pool().get_extension_by_name(name)?;
+    (found.containing_message() == *message).then(|| (&found).into())
 }
 
 /// The fields that an object sets, by number.
 fn members<'a>(
     message: &MessageDescriptor,
     json: &'a str,
-) -> RecordResult<BTreeMap<u32, (FieldDescriptor, &'a str)>> {
+) -> RecordResult<BTreeMap<u32, GivenField<'a>>> {
     let (mut members, mut oneofs) = (BTreeMap::new(), BTreeMap::new());
     // For a field that has a `json_name` of its own.
     let by_camel_case = LazyCell::new(|| {
@@ -148,17 +197,18 @@ fn members<'a>(
         let refuse = |why: &str| Err(ProtobufFault::from(why).in_field(&name));
         let field = message.get_field_by_name(&name);
         let field = field.or_else(|| message.get_field_by_json_name(&name));
-        let field = field.or_else(|| by_camel_case.get(&name).cloned());
-        let Some(field) = field else {
+        let declared = field.or_else(|| by_camel_case.get(&name).cloned());
+        let field = declared.as_ref().map(FieldLayout::from);
+        let Some(field) = field.or_else(|| extension(message, &name)) else {
             return refuse(&format!("{} has no such field", message.full_name()));
         };
-        let kind = field.kind();
-        let takes_null = is_null(&kind)
+        let kind = &field.kind;
+        let takes_null = is_null(kind)
             || kind.as_message().is_some_and(|value| shape(value) == ProtobufShape::AnyJson);
-        if json.get() == "null" && (field.is_list() || !takes_null) {
+        if json.get() == "null" && (field.is_list || !takes_null) {
             continue;
         }
-        if let Some(oneof) = oneof(&field)
+        if let Some(oneof) = declared.as_ref().and_then(oneof)
             && let Some(other) = oneofs.insert(oneof.name().to_owned(), name.clone())
         {
             return refuse(&format!(
@@ -166,7 +216,8 @@ fn members<'a>(
                 oneof.name()
             ));
         }
-        if members.insert(field.number(), (field, json.get())).is_some() {
+        let name = declared.as_ref().map_or(&*name, FieldDescriptor::name).to_owned();
+        if members.insert(field.number, GivenField { name, field, json: json.get() }).is_some() {
             return refuse("the field is set under two names");
         }
     }
@@ -175,13 +226,6 @@ fn members<'a>(
         Some(field) => Err(ProtobufFault::from("the field is required").in_field(field.name())),
         None => Ok(members),
     }
-}
-
-/// The library's own answer misses the option when it comes from text.
-fn is_packed(field: &FieldDescriptor) -> bool {
-    let option = field.field_descriptor_proto().options.as_ref().and_then(|set| set.packed);
-    field.kind().wire_type() != WireType::LengthDelimited
-        && option.unwrap_or(field.parent_file().syntax() == Syntax::Proto3)
 }
 
 fn expected(what: &str, json: &str) -> ProtobufFault {

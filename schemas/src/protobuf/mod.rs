@@ -33,7 +33,10 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use prost_reflect::FileDescriptor;
 
-use crate::model::{Incompatibility, Referenced, SchemaError, SchemaResult, Sides};
+use crate::branches::GivenBranches;
+use crate::model::{
+    DecodeOptions, DecodedValue, Incompatibility, Referenced, SchemaError, SchemaResult, Sides,
+};
 
 /// A Protobuf schema with all that it imports.
 #[derive(Debug)]
@@ -101,11 +104,15 @@ impl ProtobufSchema {
 
     /// Turns message indexes and the message after them into one line of JSON.
     pub(crate) fn decode(&self, payload: &[u8]) -> SchemaResult<String> {
-        decode::decode(&self.file, payload, false)
+        Ok(self.decode_with(payload, DecodeOptions::default())?.json)
     }
 
-    pub(crate) fn decode_without_bytes(&self, payload: &[u8]) -> SchemaResult<String> {
-        decode::decode(&self.file, payload, true)
+    pub(crate) fn decode_with(
+        &self,
+        payload: &[u8],
+        options: DecodeOptions,
+    ) -> SchemaResult<DecodedValue> {
+        decode::decode(&self.file, payload, options)
     }
 
     pub(crate) fn message_of(&self, mut payload: &[u8]) -> Option<String> {
@@ -116,6 +123,15 @@ impl ProtobufSchema {
 
     /// Turns JSON into message indexes and a message: the named one, else the first.
     pub(crate) fn encode(&self, json: &str, message: Option<&str>) -> SchemaResult<Vec<u8>> {
-        encode::encode(&self.file, json, message)
+        self.encode_with(json, message, GivenBranches::default())
+    }
+
+    pub(crate) fn encode_with(
+        &self,
+        json: &str,
+        message: Option<&str>,
+        names: GivenBranches<'_>,
+    ) -> SchemaResult<Vec<u8>> {
+        encode::encode(&self.file, json, message, names)
     }
 }

@@ -1,6 +1,8 @@
 //! Has what decoding and encoding share: message indexes, bounds, errors and Google's types.
 
-use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{
+    ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, Syntax,
+};
 
 use super::field::local_name;
 use super::wire::{WireType, encode_varint, take_varint, unzigzag, zigzag};
@@ -92,10 +94,51 @@ pub(super) fn is_null(kind: &Kind) -> bool {
     kind.as_enum().is_some_and(|declared| declared.full_name() == "google.protobuf.NullValue")
 }
 
-/// The wire type of one value of a field.
-pub(super) fn wire_type(field: &FieldDescriptor) -> WireType {
-    if field.is_group() { WireType::StartGroup } else { field.kind().wire_type() }
+/// The branch of a `Value` whose number JSON can show only as a string.
+pub(super) const NUMBER_BRANCH: &str = "number_value";
+/// The branch of a `Value` in which no field is set. It shows as null.
+pub(super) const UNSET_BRANCH: &str = "unset";
+
+/// How the values of a field or an extension lie in a record.
+pub(super) struct FieldLayout {
+    pub(super) number: u32,
+    pub(super) kind: Kind,
+    /// The wire type of one value.
+    pub(super) wire: WireType,
+    pub(super) is_map: bool,
+    pub(super) is_list: bool,
+    pub(super) is_packed: bool,
+    pub(super) has_presence: bool,
 }
+
+/// The library's two descriptors have the same methods, but no common trait.
+macro_rules! layout_from {
+    ($($descriptor:ty),*) => {$(
+        impl From<&$descriptor> for FieldLayout {
+            fn from(field: &$descriptor) -> Self {
+                let kind = field.kind();
+                // The library's own answer misses the option when it comes from text.
+                let options = field.field_descriptor_proto().options.as_ref();
+                let is_packed = field.is_list()
+                    && kind.wire_type() != WireType::LengthDelimited
+                    && options
+                        .and_then(|set| set.packed)
+                        .unwrap_or_else(|| field.parent_file().syntax() == Syntax::Proto3);
+                Self {
+                    number: field.number(),
+                    wire: if field.is_group() { WireType::StartGroup } else { kind.wire_type() },
+                    kind,
+                    is_map: field.is_map(),
+                    is_list: field.is_list(),
+                    is_packed,
+                    has_presence: field.supports_presence(),
+                }
+            }
+        }
+    )*};
+}
+
+layout_from!(FieldDescriptor, ExtensionDescriptor);
 
 /// Takes the message indexes from the payload, and returns the message that they name.
 pub(super) fn take_indexes(

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
-use waymark_client::cli::reading::{RecordEncoder, SchemaChoice, ShownAs};
+use waymark_client::cli::reading::{Branches, PartNames, RecordEncoder, SchemaChoice, ShownAs};
 use waymark_client::{DeleteRecordsBefore, ProducerConfig, ProducerRecord, TopicPartition};
 
 use super::ApiCall;
@@ -64,6 +64,8 @@ struct NewRecord {
     schema: Option<String>,
     /// The value's message of Protobuf.
     message: Option<String>,
+    key_branches: Option<Branches>,
+    value_branches: Option<Branches>,
 }
 
 #[derive(Deserialize)]
@@ -97,15 +99,30 @@ pub(super) async fn whole(call: &ApiCall) -> ApiResult {
 
 /// Encodes beside the runtime, which the validation by a large schema would hold up.
 #[allow(clippy::disallowed_methods, reason = "no simulation runs a console")]
-async fn encoded(encoder: RecordEncoder, mut record: ProducerRecord) -> ApiResult<ProducerRecord> {
-    let encoding =
-        tokio::task::spawn_blocking(move || encoder.encode(&mut record).map(|()| record));
+async fn encoded(
+    encoder: RecordEncoder,
+    mut record: ProducerRecord,
+    names: [PartNames; 2],
+) -> ApiResult<(ProducerRecord, Option<String>)> {
+    let encoding = tokio::task::spawn_blocking(move || {
+        encoder.encode(&mut record, &names).map(|guess| (record, guess))
+    });
     encoding.await.unwrap_or_else(|error| Err(error.to_string())).map_err(ApiError::invalid)
 }
 
 pub(super) async fn produce(call: &ApiCall) -> ApiResult {
-    let NewRecord { topic, partition, key, value, headers, key_schema, schema, message } =
-        call.input()?;
+    let NewRecord {
+        topic,
+        partition,
+        key,
+        value,
+        headers,
+        key_schema,
+        schema,
+        message,
+        key_branches,
+        value_branches,
+    } = call.input()?;
     let mut record =
         partition.into_iter().fold(ProducerRecord::new(topic), ProducerRecord::partition);
     record =
@@ -118,7 +135,9 @@ pub(super) async fn produce(call: &ApiCall) -> ApiResult {
     let key_schema = key_schema.map(|name| SchemaChoice::new(&name, None));
     let schema = schema.map(|name| SchemaChoice::new(&name, message));
     let encoder = RecordEncoder::new(&call.session.reader().await?, key_schema, schema).await?;
-    let record = encoded(encoder, record).await?;
+    let names = [key_branches, value_branches]
+        .map(|branches| PartNames { message: None, branches: branches.unwrap_or_default() });
+    let (record, guess) = encoded(encoder, record, names).await?;
     let config = ProducerConfig::default()
         .linger(Duration::ZERO)
         .max_block(CHANGE_TIME)
@@ -128,6 +147,7 @@ pub(super) async fn produce(call: &ApiCall) -> ApiResult {
     Ok(json!({
         "topic": &*receipt.at.topic, "partition": receipt.at.partition, "offset": receipt.offset,
         "durable_replicas": receipt.batch.durable_replicas, "replicas": receipt.batch.replicas,
+        "guess": guess,
     }))
 }
 

@@ -78,6 +78,10 @@ fn converted(shown: Option<&ShownPart>, stored: Option<&Bytes>, usual: &str, mos
         let message = shown.and_then(|part| part.message.as_deref());
         json["schema"] =
             json!({ "id": schema.id, "subject": subject, "version": version, "message": message });
+        let branches = shown.map(|part| &part.branches).filter(|named| !named.is_empty());
+        if let Some(branches) = branches.filter(|_| most == WHOLE.value_bytes) {
+            json["schema"]["branches"] = json!(branches);
+        }
     }
     let conversion = shown.map(|shown| &shown.conversion);
     if let (Some(Conversion::Schema(_) | Conversion::Simple(_)), Some(stored)) =

@@ -29,6 +29,7 @@ impl RecordViewer {
             key_as: as_stored.or(key_as),
             value_as: as_stored.or(value_as),
             hides_bytes: !matches!(mask, Mask::Nothing),
+            names_branches: true,
         };
         Ok(Self { decoder, mask: mask.clone() })
     }
@@ -59,6 +60,10 @@ fn hide(record: &mut ShownRecord, mask: &Mask) {
         let masked = part.bytes.as_ref().map_or(Masked::Hidden, |bytes| mask.apply(bytes));
         part.is_masked |= !matches!(masked, Masked::Whole(_));
         part.bytes = masked.bytes().cloned();
+        if part.is_masked {
+            // They have the keys of hidden maps, and the types of hidden values.
+            part.branches.clear();
+        }
     }
 }
 
@@ -83,8 +88,9 @@ mod tests {
             leader_epoch: None,
             fencing_epoch: None,
         };
-        let mut record =
-            ShownRecord::new(stored, None, Some(ShownPart::new(value.into(), conversion)));
+        let mut part = ShownPart::new(value.into(), conversion);
+        part.branches.insert("/payer/iban/DE02".to_owned(), "long".to_owned());
+        let mut record = ShownRecord::new(stored, None, Some(part));
         let mask = Mask::new(false, &["*.iban".to_owned()]).unwrap();
         hide(&mut record, &mask);
         record

@@ -17,6 +17,7 @@ import { closeDialog } from '../site.js';
  * @property {string} text
  * @property {string} [subject] With or without a version.
  * @property {string} [message]
+ * @property {string} [branches] As JSON: the branches of unions that the text leaves open.
  * @property {Typed} [stored] The bytes of a decoded part. They are sent until it is edited, because encoding it again could give others.
  */
 
@@ -30,7 +31,8 @@ function typedFrom(part, hasLines) {
   const stored = part.stored && typedFrom(part.stored);
   if (part.schema?.subject) {
     const json = part.text ?? '';
-    return { format: 'schema', text: (hasLines && indented(json)) || json, subject: `${part.schema.subject}:${part.schema.version}`, message: part.schema.message ?? '', stored };
+    const { subject, version, message, branches } = part.schema;
+    return { format: 'schema', text: (hasLines && indented(json)) || json, subject: `${subject}:${version}`, message: message ?? '', branches: branches && JSON.stringify(branches), stored };
   }
   const isPlain = part.text != null && !INVISIBLE.test(hasLines ? part.text.replace(/[\n\t]/g, '') : part.text);
   return stored ?? (isPlain ? { format: 'text', text: part.text ?? '' } : { format: 'hex', text: hex(bytesOf(part)) });
@@ -44,6 +46,9 @@ function forServer({ format, text }) {
   return { base64: btoa(digits.replace(/../g, (pair) => String.fromCharCode(parseInt(pair, 16)))) };
 }
 
+/** @param {Typed} typed */
+const branchesOf = ({ format, branches }) => (format === 'schema' && branches?.trim()) || null;
+
 /** Returns the fields of `waymark produce --input json`, whose numbers must not be parsed. @param {string} field @param {Typed} typed */
 function forCommand(field, { format, text }) {
   if (format === 'hex') return `"${field}":null,"${field}_hex":${JSON.stringify(text.replace(/\s/g, ''))}`;
@@ -55,7 +60,8 @@ function forCommand(field, { format, text }) {
 /** @param {Typed} key @param {Typed} value @param {Typed[][]} headers */
 function commandInput(key, value, headers) {
   const pair = (/** @type {Typed[]} */ [own, its]) => `${forCommand('key', own)},${forCommand('value', its)}`;
-  const line = `{${pair([key, value])}${headers.length ? `,"headers":[${headers.map((header) => `{${pair(header)}}`)}]` : ''}}`;
+  const branches = Object.entries({ key, value }).map(([field, typed]) => (branchesOf(typed) ? `,"${field}_branches":${branchesOf(typed)}` : ''));
+  const line = `{${pair([key, value])}${branches.join('')}${headers.length ? `,"headers":[${headers.map((header) => `{${pair(header)}}`)}]` : ''}}`;
   return line.replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
@@ -73,16 +79,18 @@ function BytesField({ label, typed, set, absent, usual, rows }) {
       <${Field} grow required label="Subject of the ${label.toLowerCase()}" hint="The ${label.toLowerCase()} is JSON. Add :VERSION for another than the newest."
         value=${typed.subject} set=${(/** @type {string} */ subject) => edit({ subject })} />
       ${rows && html`<${Field} label="Protobuf message" placeholder="The first" value=${typed.message ?? ''} set=${(/** @type {string} */ message) => edit({ message })} />`}
+      ${typed.branches != null && html`<${Field} grow label="Branches of the ${label.toLowerCase()}" hint="The branch of each union that the JSON leaves open."
+        value=${typed.branches} set=${(/** @type {string} */ branches) => edit({ branches })} />`}
     </div>`}`;
 }
 
-/** @param {{ topic: string, partition: number, offset: Maybe<number>, durable_replicas: number, replicas: number }} receipt */
-function receiptOf({ topic, partition, offset, durable_replicas: durable, replicas }) {
+/** @param {{ topic: string, partition: number, offset: Maybe<number>, durable_replicas: number, replicas: number, guess: Maybe<string> }} receipt */
+function receiptOf({ topic, partition, offset, durable_replicas: durable, replicas, guess }) {
   const link = href('topic', { name: topic, record: `${partition}:${offset}` });
   const action = offset != null && html`<a class="button" href=${link} onClick=${closeDialog}>Open record</a>`;
   return html`<${Banner} tone="healthy" action=${action}>
     ${name(`${topic}/${partition}`)}${offset != null && `, offset ${count(offset)}`}, on at least ${durable} of ${replicas} disks
-  <//>`;
+  <//>${guess && html`<${Banner} tone="warning"><b>A branch was guessed:</b> ${name(guess)}. To choose one, write {"BRANCH": VALUE}.<//>`}`;
 }
 
 /** @param {{ topic: string, like?: LogRecord }} props */
@@ -101,6 +109,7 @@ export function ProduceRecord({ topic, like }) {
   const submit = async () => receiptOf(await change('produce', {
     topic, partition: partition === '' ? null : Number(partition), key: forServer(sentKey), value: forServer(sentValue),
     headers: headers.map((pair) => pair.map(forServer)), key_schema: keySchema, schema, message,
+    key_branches: JSON.parse(branchesOf(sentKey) ?? 'null'), value_branches: JSON.parse(branchesOf(sentValue) ?? 'null'),
   }));
   const options = { input: 'json', partition, 'key-schema': keySchema, schema, message };
   return html`<${ChangeDialog} title=${html`Produce to ${name(topic)}`} verb="Produce" kind="large" submit=${submit}

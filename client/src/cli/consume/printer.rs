@@ -39,6 +39,7 @@ impl RecordPrinter {
             key_as: arguments.key_as.or(usual),
             value_as: arguments.value_as.or(usual),
             hides_bytes: false,
+            names_branches: false,
         });
         Self {
             format: arguments.format.clone(),
@@ -56,7 +57,7 @@ impl RecordPrinter {
         record: &ConsumerRecord,
         out: &mut Output,
     ) -> Result<bool, Failure> {
-        let Some(decoder) = &self.decoder else {
+        let Some(decoder) = &mut self.decoder else {
             if out.is_json() {
                 out.gather_json(&JsonRecord::from(record))?;
             } else {
@@ -64,6 +65,7 @@ impl RecordPrinter {
             }
             return Ok(true);
         };
+        decoder.names_branches = self.prints_decoded && out.is_json();
         let mut shown = decoder.decode(record.clone()).await;
         // Going on would skip, and commit, records that may match.
         if let Some(error) = shown.outage() {

@@ -10,6 +10,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::super::input::BYTE_ORDER_MARK;
+use super::super::reading::{Branches, PartNames};
 use crate::record::{Header, ProducerRecord};
 
 /// A byte takes at most six bytes in JSON, as `\u0000`. `JSON_ROOM` allows for field names and
@@ -23,8 +24,8 @@ pub(in crate::cli) struct ExportedRecord {
     pub(in crate::cli) record: ProducerRecord,
     pub(in crate::cli) from_topic: Value,
     pub(in crate::cli) from_offset: Option<i64>,
-    /// The Protobuf messages of its key and its value, if the line names them.
-    pub(super) messages: [Option<String>; 2],
+    /// For its key and its value.
+    pub(super) names: [PartNames; 2],
 }
 
 /// Which parts of a record a schema encodes. A line has those as JSON, and the others as strings.
@@ -51,16 +52,18 @@ struct Written<'a> {
     key_hex: Option<String>,
     key_schema_id: Option<i32>,
     key_message: Option<String>,
+    #[serde(default)]
+    key_branches: Branches,
     #[serde(borrow, deserialize_with = "present")]
     value: Option<&'a RawValue>,
     value_hex: Option<String>,
     value_schema_id: Option<i32>,
     value_message: Option<String>,
+    #[serde(default)]
+    value_branches: Branches,
     /// Why `consume` has left the bytes as they were.
-    #[serde(rename = "key_error")]
-    _key_error: Option<IgnoredAny>,
-    #[serde(rename = "value_error")]
-    _value_error: Option<IgnoredAny>,
+    key_error: Option<IgnoredAny>,
+    value_error: Option<IgnoredAny>,
     #[serde(default)]
     headers: Vec<WrittenHeader>,
 }
@@ -108,6 +111,12 @@ pub(super) fn parse(
     let written: Written<'_> = serde_json::from_slice(line).map_err(|error| {
         format!("{error}; each line has to be an object as consume --output json writes it")
     })?;
+    // A schema of strings would take the stored bytes, with their id, for the content.
+    if (with_schema.key && written.key_error.is_some())
+        || (with_schema.value && written.value_error.is_some())
+    {
+        return Err("it was not decoded, so no schema can encode it: copy it without --decode and without a schema".to_owned());
+    }
     let mut record = ProducerRecord::new(Arc::clone(topic));
     record.partition = written.partition;
     record.timestamp_ms = written.timestamp_ms;
@@ -128,7 +137,10 @@ pub(super) fn parse(
         record,
         from_topic: written.topic,
         from_offset: written.offset.as_i64(),
-        messages: [written.key_message, written.value_message],
+        names: [
+            PartNames { message: written.key_message, branches: written.key_branches },
+            PartNames { message: written.value_message, branches: written.value_branches },
+        ],
     }))
 }
 
@@ -247,6 +259,15 @@ mod tests {
         ] {
             assert!(read(decoded).unwrap_err().contains("--schema"), "{decoded}");
         }
+    }
+
+    #[test]
+    fn bytes_that_were_not_decoded_are_not_encoded_a_second_time() {
+        let line = r#"{"value":"\u0000\u0000\u0000\u0000c\u0002a","value_error":"no schema"}"#;
+        let with_schema = WithSchema { key: false, value: true };
+        let refusal = parse(&"to".into(), line.as_bytes(), with_schema).unwrap_err();
+        assert!(refusal.contains("was not decoded"), "{refusal}");
+        assert_eq!(read(line).unwrap().unwrap().value.unwrap(), "\0\0\0\0c\x02a");
     }
 
     #[test]

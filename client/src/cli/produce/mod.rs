@@ -5,15 +5,15 @@
 
 pub(super) mod json;
 mod keys;
+mod progress;
 
-use std::io::IsTerminal as _;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -31,11 +31,14 @@ use crate::producer::Producer;
 use crate::record::{Header, ProducerRecord};
 use json::WithSchema;
 use keys::Split;
+use progress::progress;
 
 /// The time allowed for in-flight records to be acknowledged after an interrupt.
 const LAST_ACKS: Duration = Duration::from_secs(5);
 /// The number of records between progress updates: responsive, yet cheap.
 const PROGRESS_EVERY: u64 = 256;
+const NAME_THE_BRANCH: &str = "Name the branch as {\"BRANCH\": VALUE}, or copy records with \
+    --output json and --input json. Further such records get no warning";
 
 /// Sends a record for each line.
 ///
@@ -174,6 +177,7 @@ struct Sender {
     partition: Option<i32>,
     headers: Vec<Header>,
     tally: Arc<ProduceTally>,
+    guess_warning: Once,
 }
 
 /// The records in which `--key-separator` or `--key-regex` found no key.
@@ -225,6 +229,7 @@ pub(super) async fn run(
         partition: arguments.partition,
         headers: arguments.header.into_iter().map(|(k, v)| Header::new(k, v)).collect(),
         tally: Arc::new(ProduceTally::default()),
+        guess_warning: Once::new(),
     };
     send_and_report(&sender, &mut input, context).await
 }
@@ -331,7 +336,7 @@ impl Sender {
     /// line between JSON records.
     fn record(&self, bytes: Bytes) -> Result<Option<ProducerRecord>, String> {
         let is_for_schema = self.with_schema.value && !self.tombstone;
-        let mut messages = [None, None];
+        let mut names = Default::default();
         let mut record = match &self.parting {
             Parting::Key(_) if is_for_schema && bytes.trim_ascii().is_empty() => return Ok(None),
             Parting::Key(split) => {
@@ -345,7 +350,7 @@ impl Sender {
             }
             Parting::Json => match json::parse(&self.topic, &bytes, self.with_schema)? {
                 Some(line) => {
-                    messages = line.messages;
+                    names = line.names;
                     line.record
                 }
                 None => return Ok(None),
@@ -353,7 +358,9 @@ impl Sender {
         };
         record.partition = self.partition.or(record.partition);
         record.headers.extend_from_slice(&self.headers);
-        self.encoder.encode_as(&mut record, messages)?;
+        if let Some(guess) = self.encoder.encode(&mut record, &names)? {
+            self.guess_warning.call_once(|| print_note!("warning: {guess}. {NAME_THE_BRANCH}"));
+        }
         Ok(Some(record))
     }
 
@@ -376,18 +383,4 @@ impl Sender {
         };
         self.producer.send_with_callback(record, callback).await
     }
-}
-
-/// Creates a progress bar, hidden unless standard error is a terminal and the input size is known.
-/// A bar would disturb typed input.
-fn progress(size: Option<u64>) -> ProgressBar {
-    let Some(size) = size.filter(|_| std::io::stderr().is_terminal()) else {
-        return ProgressBar::hidden();
-    };
-    let bar = ProgressBar::new(size);
-    let template = "{bar:30} {bytes}/{total_bytes} {bytes_per_sec} {msg}";
-    if let Ok(style) = ProgressStyle::with_template(template) {
-        bar.set_style(style);
-    }
-    bar
 }

@@ -1,9 +1,8 @@
 //! Turns the JSON of keys and values into the bytes that Confluent's serializers write: a zero, the
 //! schema's id, and the payload.
 
-use bytes::Bytes;
 use waymark_proto::schemas::{KEY_SCHEMA_HEADER, SchemaKey, SchemaType, VALUE_SCHEMA_HEADER};
-use waymark_schemas::Schema;
+use waymark_schemas::{Branches, EncodedValue, Schema};
 
 use super::schema_cache::parse;
 use crate::admin::Admin;
@@ -30,6 +29,15 @@ impl SchemaChoice {
         let (subject, version) = split.unwrap_or((name, None));
         Self { subject: subject.to_owned(), version, message }
     }
+}
+
+/// What the JSON of a key or a value does not say.
+#[derive(Debug, Default)]
+pub struct PartNames {
+    /// A Protobuf message, which replaces the chosen one.
+    pub message: Option<String>,
+    /// The branches of its unions.
+    pub branches: Branches,
 }
 
 /// Why a chosen schema cannot be used.
@@ -72,13 +80,12 @@ impl PartEncoder {
         Ok(Self { id: found.id, schema, name, message })
     }
 
-    fn encode(&self, json: &[u8], message: Option<String>) -> Result<Bytes, String> {
+    fn encode(&self, json: &[u8], names: &PartNames) -> Result<EncodedValue, String> {
         let json = str::from_utf8(json).map_err(|_| "it is not UTF-8")?;
         let json = json.trim_start_matches('\u{feff}');
-        let own = message.filter(|_| self.schema.schema_type() == SchemaType::Protobuf);
-        let payload = self.schema.encode(json, own.as_deref().or(self.message.as_deref()));
-        let payload = payload.map_err(|why| why.to_string())?;
-        Ok([&[0][..], &self.id.to_be_bytes(), &payload].concat().into())
+        let is_protobuf = self.schema.schema_type() == SchemaType::Protobuf;
+        let message = names.message.as_deref().filter(|_| is_protobuf).or(self.message.as_deref());
+        self.schema.encode_with(json, message, &names.branches).map_err(|why| why.to_string())
     }
 }
 
@@ -108,31 +115,30 @@ impl RecordEncoder {
         Ok(encoder)
     }
 
-    /// Replaces the JSON of a record. An absent key and a tombstone stay as they are.
+    /// Replaces the JSON of a record. An absent key and a tombstone stay as they are. Returns
+    /// a sentence if it had to guess the branch of a union.
     ///
     /// # Errors
     /// If the JSON does not fit the schema. The text names the field and the cause.
-    pub fn encode(&self, record: &mut ProducerRecord) -> Result<(), String> {
-        self.encode_as(record, [None, None])
-    }
-
-    /// As [`Self::encode`], with Protobuf messages that replace the chosen ones.
-    pub(in crate::cli) fn encode_as(
+    pub fn encode(
         &self,
         record: &mut ProducerRecord,
-        [of_key, of_value]: [Option<String>; 2],
-    ) -> Result<(), String> {
-        for (what, encoder, bytes, message, schema_header) in [
+        [of_key, of_value]: &[PartNames; 2],
+    ) -> Result<Option<String>, String> {
+        let mut guess = None;
+        for (what, encoder, bytes, names, schema_header) in [
             ("key", &self.key, &mut record.key, of_key, KEY_SCHEMA_HEADER),
             ("value", &self.value, &mut record.value, of_value, VALUE_SCHEMA_HEADER),
         ] {
             let (Some(encoder), Some(json)) = (encoder, bytes) else { continue };
             let misfit = |why| format!("the {what} does not fit {}: {why}", encoder.name);
-            *json = encoder.encode(json, message).map_err(misfit)?;
+            let encoded = encoder.encode(json, names).map_err(misfit)?;
+            *json = [&[0][..], &encoder.id.to_be_bytes(), &encoded.payload].concat().into();
+            guess = guess.or(encoded.guess.map(|guess| format!("in the {what}, {guess}")));
             // Readers would trust this header of a copied record more than the new id.
             record.headers.retain(|header| header.key != schema_header);
         }
-        Ok(())
+        Ok(guess)
     }
 }
 
@@ -160,10 +166,12 @@ mod tests {
         let encoder = RecordEncoder { key: None, value: Some(value) };
         let mut record =
             ProducerRecord::new("t").key("k").value("1").header(VALUE_SCHEMA_HEADER, "");
-        encoder.encode(&mut record).unwrap();
+        encoder.encode(&mut record, &Default::default()).unwrap();
         assert_eq!(record.value_bytes().unwrap(), [0, 0, 0, 0, 7, 2]);
         assert!(record.key_bytes().unwrap() == b"k" && record.headers().is_empty());
-        let error = encoder.encode(&mut ProducerRecord::new("t").value("true")).unwrap_err();
+        let error = encoder
+            .encode(&mut ProducerRecord::new("t").value("true"), &Default::default())
+            .unwrap_err();
         assert!(error.starts_with("the value does not fit version 1: "), "{error}");
     }
 }

@@ -19,7 +19,8 @@ mod shown;
 
 pub use super::format::JsonRecord;
 pub use condition::Condition;
-pub use encoder::{EncoderError, RecordEncoder, SchemaChoice};
+pub use encoder::{EncoderError, PartNames, RecordEncoder, SchemaChoice};
 pub use field::RecordField;
 pub use schema_cache::{SchemaCache, SchemaOrigin};
 pub use shown::{Conversion, RecordDecoder, ShownAs, ShownPart, ShownRecord, hex};
+pub use waymark_schemas::Branches;

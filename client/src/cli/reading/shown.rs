@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use uuid::Uuid;
 use waymark_proto::schemas::{KEY_SCHEMA_HEADER, SchemaKey, VALUE_SCHEMA_HEADER};
-use waymark_schemas::{HIDDEN_BYTES, SchemaError};
+use waymark_schemas::{Branches, DecodeOptions, DecodedValue, HIDDEN_BYTES, SchemaError};
 
 use super::schema_cache::{CachedSchema, NoSchema, SchemaCache, SchemaOrigin};
 use crate::admin::Admin;
@@ -88,13 +88,21 @@ pub struct ShownPart {
     pub conversion: Conversion,
     /// The Protobuf message that it was decoded as, unless that is its schema's first.
     pub message: Option<String>,
+    /// The branches that its JSON leaves open.
+    pub branches: Branches,
 }
 
 impl ShownPart {
     /// Shows bytes that no mask has touched.
     #[must_use]
     pub fn new(bytes: Bytes, conversion: Conversion) -> Self {
-        Self { bytes: Some(bytes), is_masked: false, conversion, message: None }
+        Self {
+            bytes: Some(bytes),
+            is_masked: false,
+            conversion,
+            message: None,
+            branches: Branches::new(),
+        }
     }
 
     pub(in crate::cli) fn stored(bytes: &Bytes) -> Self {
@@ -183,6 +191,8 @@ pub struct RecordDecoder {
     pub value_as: Option<ShownAs>,
     /// Whether the fields of the type bytes are hidden.
     pub hides_bytes: bool,
+    /// Whether [`ShownPart::branches`] is filled.
+    pub names_branches: bool,
 }
 
 impl RecordDecoder {
@@ -196,15 +206,15 @@ impl RecordDecoder {
     }
 
     fn decoded(&self, schema: &CachedSchema, payload: &[u8]) -> Result<ShownPart, SchemaError> {
-        let json = match self.hides_bytes {
-            true => schema.parsed.decode_without_bytes(payload)?,
-            false => schema.parsed.decode(payload)?,
-        };
+        let options =
+            DecodeOptions { hides_bytes: self.hides_bytes, names_branches: self.names_branches };
+        let DecodedValue { json, branches, .. } = schema.parsed.decode_with(payload, options)?;
         Ok(ShownPart {
             is_masked: self.hides_bytes && json.contains(HIDDEN_BYTES),
             bytes: Some(json.into()),
             conversion: Conversion::Schema(Arc::clone(&schema.origin)),
             message: schema.parsed.message_of(payload),
+            branches,
         })
     }
 

@@ -6,6 +6,7 @@
 //! | `rest` | the REST API: bad input, a lost quorum, restarts |
 //! | `guide` | the commands of `docs/schemas.md`, and an import |
 //! | `records` | decoding and encoding records |
+//! | `unions` | a pipe keeps the branches of Avro's unions |
 //! | `secured` | passwords and rights |
 //! | `libraries`, `avro_oracle` | the verdicts of other people's programs |
 
@@ -15,6 +16,7 @@ mod libraries;
 mod records;
 mod rest;
 mod secured;
+mod unions;
 
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -14,7 +14,7 @@ const ORDERS: &str =
     "{\"id\":9007199254740992,\"city\":\"Oslo\"}\n{\"id\":9007199254740993,\"city\":\"Kraków\"}\n";
 
 /// Starts a node with a topic for each schema. The schemas get the ids 1, 2 and so on.
-async fn node_with(schemas: &[(&str, SchemaType, &str)]) -> Cluster {
+pub(super) async fn node_with(schemas: &[(&str, SchemaType, &str)]) -> Cluster {
     let cluster = Cluster::of_size(1, Program::Current, "").begin().await;
     let admin = cluster.client().await.admin();
     for (topic, schema_type, text) in schemas {
@@ -25,7 +25,7 @@ async fn node_with(schemas: &[(&str, SchemaType, &str)]) -> Cluster {
     cluster
 }
 
-fn json_lines(text: &str) -> Vec<Value> {
+pub(super) fn json_lines(text: &str) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 

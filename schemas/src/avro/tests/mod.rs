@@ -4,6 +4,7 @@ mod bad_input;
 mod compatibility;
 mod records;
 mod schemas;
+mod unions;
 
 use super::AvroSchema;
 use crate::model::{Incompatibility, Referenced, SchemaResult, Sides};
