@@ -102,7 +102,7 @@ pub use admin::{
     ShareGroupLag,
 };
 pub use admin::{LimitChange, TenantUsage};
-pub use admin::{MirrorCalls, ShardReader};
+pub use admin::{MirrorCalls, PartialFailure, ShardReader};
 pub use admin::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
 pub use admin::{
     RegisteredSchema, RegistryChange, RegistrySettings, SchemaVersion, SubjectDescription,

@@ -10,7 +10,7 @@ use http_body_util::{BodyExt as _, Full};
 use serde::Serialize;
 use serde_json::{Value, json};
 use waymark_client::cli::reading::EncoderError;
-use waymark_client::{Error, ErrorClass, ErrorCode};
+use waymark_client::{Error, ErrorClass, ErrorCode, PartialFailure};
 
 pub(crate) type HttpResponse = http::Response<UnsyncBoxBody<Bytes, io::Error>>;
 pub(crate) type ApiResult<T = Value> = Result<T, ApiError>;
@@ -67,6 +67,13 @@ impl ApiError {
         Self { advice, ..self }
     }
 
+    /// Adds what the request has changed before it failed, if anything.
+    pub(crate) fn after(self, done: Option<String>) -> Self {
+        let Some(done) = done else { return self };
+        let message = format!("{done}, and then failed: {}", self.message);
+        Self { message, advice: "What is done stays. Check the rest before you repeat it.", ..self }
+    }
+
     pub(crate) fn response(&self) -> HttpResponse {
         let mut response = of_json(&json!(self));
         *response.status_mut() = self.status;
@@ -80,6 +87,12 @@ impl From<EncoderError> for ApiError {
             EncoderError::Cluster(error) => error.into(),
             EncoderError::Unusable(why) => Self::invalid(why),
         }
+    }
+}
+
+impl From<PartialFailure> for ApiError {
+    fn from(failure: PartialFailure) -> Self {
+        Self::from(failure.error).after(failure.done)
     }
 }
 
@@ -110,5 +123,21 @@ impl From<Error> for ApiError {
         let message =
             error.server_error().map_or_else(|| error.to_string(), |it| it.message.clone());
         Self { status, code, class, message, advice }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_after_a_change_does_not_say_that_nothing_has_changed() {
+        let error =
+            Error::Transport { address: "a:1".into(), message: "refused".into(), sent: false };
+        let mut failure = PartialFailure::from(error.clone());
+        failure.done = Some("it has moved 2 leaders".to_owned());
+        assert!(ApiError::from(error).advice.contains("Nothing has changed"));
+        let shown = ApiError::from(failure);
+        assert!(shown.message.contains("2 leaders") && !shown.advice.contains("Nothing"));
     }
 }

@@ -182,6 +182,18 @@ impl Admin {
         Ok(call!(self, "removing ACLs", alter_acls, request).into())
     }
 
+    /// Removes and adds up to 10,000 ACLs together, all or none.
+    ///
+    /// # Errors
+    /// As [`Self::add_acls`].
+    #[doc(hidden)]
+    pub async fn replace_acls(&self, removed: &[Acl], added: &[Acl]) -> Result<AccessChanged> {
+        let [remove, add] =
+            [removed, added].map(|acls| acls.iter().cloned().map(Acl::on_wire).collect());
+        let request = wire::AlterAclsRequest { add, remove };
+        Ok(call!(self, "changing ACLs", alter_acls, request).into())
+    }
+
     /// Says whether the ACLs allow a principal an operation, and which of them decides. An empty
     /// principal is the caller.
     ///

@@ -41,12 +41,23 @@ impl Admin {
         changes: impl IntoIterator<Item = ConfigChange>,
         expected_version: Option<i64>,
     ) -> Result<()> {
+        self.send_configs(topic, changes, expected_version, false).await
+    }
+
+    pub(super) async fn send_configs(
+        &self,
+        topic: &str,
+        changes: impl IntoIterator<Item = ConfigChange>,
+        expected_version: Option<i64>,
+        validate_only: bool,
+    ) -> Result<()> {
         let changes: Vec<_> = changes.into_iter().map(to_wire).collect();
         let altered =
             wire::AlterTopicConfigs { topic: Some(topic_ref(topic)), changes, expected_version };
         let outcome = self
             .each("changing settings", vec![altered], |link, timeout, topics| async move {
-                let request = wire::AlterConfigsRequest { topics, ..Default::default() };
+                let request =
+                    wire::AlterConfigsRequest { topics, validate_only, ..Default::default() };
                 let call = link.call(request, timeout);
                 let answer = link.answer(service(&link).alter_configs(call).await)?;
                 Ok(answer.results.iter().map(|result| check(result.failure.as_ref())).collect())

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::Admin;
 use super::model::{LeaderTransfer, LeadersMoved, PartitionDescription};
+use super::{Admin, PartialFailure};
 use crate::error::Result;
 use crate::record::TopicPartition;
 
@@ -21,13 +21,34 @@ impl Admin {
     /// # Errors
     /// When no node answers in time.
     pub async fn transfer_leaders_from(&self, node: i32) -> Result<LeadersMoved> {
+        self.transfer_leaders_in_steps(node).await.map_err(|failure| failure.error)
+    }
+
+    /// As [`Self::transfer_leaders_from`].
+    ///
+    /// # Errors
+    /// As there, with the number of leaders that have moved.
+    #[doc(hidden)]
+    pub async fn transfer_leaders_in_steps(
+        &self,
+        node: i32,
+    ) -> std::result::Result<LeadersMoved, PartialFailure> {
         let mut done = LeadersMoved::default();
+        match self.transfer_each(node, &mut done).await {
+            Ok(()) => Ok(done),
+            Err(error) => {
+                Err(PartialFailure::after("moved", done.moved.len() as u64, "leader", error))
+            }
+        }
+    }
+
+    async fn transfer_each(&self, node: i32, done: &mut LeadersMoved) -> Result<()> {
         loop {
             let all = self.all_partitions().await?;
             let is_left = |led: &&Partition| {
                 led.about.leader == Some(node) && !done.left.contains_key(&led.at)
             };
-            let Some(next) = all.iter().find(is_left) else { return Ok(done) };
+            let Some(next) = all.iter().find(is_left) else { return Ok(()) };
             let Some(to) = least_busy(&all, next, node) else {
                 done.left.insert(next.at.clone(), "no other replica is in sync".to_owned());
                 continue;

@@ -18,6 +18,7 @@
 //! - `bucket` describes tiered topics, and checks and claims the bucket.
 //! - `bundles` verifies and repairs offloaded records.
 //! - `compaction` describes compacted topics, and erases a key.
+//! - `several_calls` checks a change of several calls first, and says how far it has come.
 //! - `leader_transfer` moves all leaderships off a node.
 //! - `explain` explains a group's behaviour from the results of the group calls.
 //! - this file has the shared retry logic for a list of items, each with its own outcome.
@@ -49,6 +50,7 @@ mod records;
 mod roles;
 mod rotation;
 mod schemas;
+mod several_calls;
 mod topic_status;
 mod topics;
 mod transactions;
@@ -104,6 +106,7 @@ pub use schemas::{
     RegisteredSchema, RegistryChange, RegistrySettings, SchemaVersion, SubjectDescription,
     SubjectListing, SubjectListings,
 };
+pub use several_calls::PartialFailure;
 pub use topic_status::{PartitionStatus, TopicSetting, TopicSettings};
 pub use transactions::{
     BlockingTransaction, TransactionDescription, TransactionListings, TransactionState,

@@ -265,18 +265,31 @@ impl Admin {
         subject: Option<&str>,
         change: RegistryChange,
     ) -> Result<()> {
+        self.alter_registry_at_once(subject, vec![change]).await
+    }
+
+    /// Makes all of these changes, or none.
+    #[doc(hidden)]
+    pub async fn alter_registry_at_once(
+        &self,
+        subject: Option<&str>,
+        changes: Vec<RegistryChange>,
+    ) -> Result<()> {
         let subject = subject.unwrap_or_default().to_owned();
         let mut request = wire::AlterRegistryRequest { subject, ..Default::default() };
-        match change {
-            RegistryChange::Compatibility(level) => {
-                request.compatibility = Some(level.map_or("", CompatibilityLevel::name).to_owned());
-            }
-            RegistryChange::Mode(mode) => {
-                request.mode = Some(mode.map_or("", RegistryMode::name).to_owned());
-            }
-            RegistryChange::ForcedImport => {
-                request.mode = Some(RegistryMode::Import.to_string());
-                request.force = true;
+        for change in changes {
+            match change {
+                RegistryChange::Compatibility(level) => {
+                    request.compatibility =
+                        Some(level.map_or("", CompatibilityLevel::name).to_owned());
+                }
+                RegistryChange::Mode(mode) => {
+                    request.mode = Some(mode.map_or("", RegistryMode::name).to_owned());
+                }
+                RegistryChange::ForcedImport => {
+                    request.mode = Some(RegistryMode::Import.to_string());
+                    request.force = true;
+                }
             }
         }
         call!(self, "changing the registry's settings", alter_registry, request);

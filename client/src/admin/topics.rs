@@ -154,6 +154,15 @@ impl Admin {
     /// # Errors
     /// When the topic does not exist, has more already, or no node answers in time.
     pub async fn add_partitions(&self, topic: &str, total: i32) -> Result<()> {
+        self.send_partitions(topic, total, false).await
+    }
+
+    pub(super) async fn send_partitions(
+        &self,
+        topic: &str,
+        total: i32,
+        validate_only: bool,
+    ) -> Result<()> {
         let outcome = self
             .each("adding partitions", vec![()], |link, timeout, _| async move {
                 let more =
@@ -161,7 +170,7 @@ impl Admin {
                 let request = wire::AddPartitionsRequest {
                     topics: vec![more],
                     timeout_ms: millis(timeout),
-                    ..Default::default()
+                    validate_only,
                 };
                 let call = link.call(request, timeout);
                 let answer = link.answer(service(&link).add_partitions(call).await)?;

@@ -233,7 +233,8 @@ async fn transfer_from(
     node: i32,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
-    let done = admin.transfer_leaders_from(node).await?;
+    let done = admin.transfer_leaders_in_steps(node).await;
+    let done = done.map_err(|failed| Failure::from(failed.error).after(failed.done))?;
     for LeaderTransfer { at, to_node } in &done.moved {
         report_transfer(at, *to_node, context)?;
     }

@@ -105,6 +105,15 @@ impl Failure {
         if self.exit == Exit::Interrupted { Self { exit: signal, ..self } } else { self }
     }
 
+    /// Adds what the command has changed before it failed, if anything.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after(self, done: Option<impl fmt::Display>) -> Self {
+        let Some(done) = done else { return self };
+        let done = printable(done.to_string());
+        Self { message: format!("{done}, and then failed: {}", self.message), ..self }
+    }
+
     /// Returns the exit code for the process.
     #[must_use]
     pub fn exit(&self) -> Exit {

@@ -232,16 +232,11 @@ async fn alter(
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
     let AlterArguments { topic, partitions, set, unset } = arguments;
-    let about = |error: crate::Error| Failure::about_topic(&topic, &error);
     let sets = set.iter().cloned().map(|(key, value)| ConfigChange::Set(key, value));
     let changes: Vec<_> = sets.chain(unset.into_iter().map(ConfigChange::Delete)).collect();
-    if !changes.is_empty() {
-        admin.alter_configs(&topic, changes, None).await.map_err(about)?;
-        set.iter().for_each(|(key, value)| warn_of_message_limit(key, value));
-    }
-    if let Some(total) = partitions {
-        admin.add_partitions(&topic, total).await.map_err(about)?;
-    }
+    let altered = admin.alter_topic(&topic, partitions, changes, None).await;
+    altered.map_err(|failed| Failure::about_topic(&topic, &failed.error).after(failed.done))?;
+    set.iter().for_each(|(key, value)| warn_of_message_limit(key, value));
     let reported = TopicOutcome { topic: topic.clone(), changed: true, topic_id: None };
     context.out.either(&reported, |reported| format!("altered topic {}", reported.topic))?;
     Ok(Exit::Done)

@@ -39,8 +39,9 @@ pub(super) async fn delete_records(
         let described = admin.describe_topic(&topic).await.map_err(failed)?;
         partitions.extend(described.partitions.iter().map(|it| it.partition));
     }
-    let asked = partitions.iter().map(|partition| ((topic.as_str(), *partition), before));
-    let (outcomes, mut failure) = (admin.delete_records(asked).await.map_err(failed)?, None);
+    let outcomes =
+        admin.delete_records_checked(&topic, &partitions, before).await.map_err(failed)?;
+    let mut failure = None;
     for (partition, outcome) in partitions.into_iter().zip(outcomes) {
         match outcome {
             Ok(start) => {

@@ -50,7 +50,9 @@ pub(super) async fn run(
     if arguments.finish {
         admin.finish_upgrade().await?;
     }
-    let reported = reported(admin.describe_upgrade().await?);
+    let done = arguments.finish.then_some("it has finished the upgrade");
+    let described = admin.describe_upgrade().await;
+    let reported = reported(described.map_err(|error| Failure::from(error).after(done))?);
     context.out.either(&reported, shown)?;
     Ok(Exit::Done)
 }

@@ -68,6 +68,7 @@ mod running;
 mod scaling;
 mod schemas;
 mod security;
+mod several_calls;
 mod share_consumer;
 mod short_topics;
 mod shutdown;

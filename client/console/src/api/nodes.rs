@@ -108,7 +108,7 @@ pub(super) async fn change(call: &ApiCall) -> ApiResult {
 
 pub(super) async fn transfer(call: &ApiCall) -> ApiResult {
     let LeadersToMove { from } = call.input()?;
-    let done = call.session.writer().await?.admin().transfer_leaders_from(from).await?;
+    let done = call.session.writer().await?.admin().transfer_leaders_in_steps(from).await?;
     let left: Vec<String> =
         done.left.iter().take(10).map(|(at, why)| format!("{at}: {why}")).collect();
     Ok(json!({ "moved": done.moved.len(), "left": done.left.len(), "reasons": left }))

@@ -161,14 +161,11 @@ pub(super) async fn delete(call: &ApiCall) -> ApiResult {
         }
     };
     let before = before.map_or(DeleteRecordsBefore::HighWatermark, DeleteRecordsBefore::Offset);
-    let outcomes =
-        admin.delete_records(partitions.iter().map(|it| ((topic.as_str(), *it), before))).await?;
-    let done = outcomes.iter().filter(|it| it.is_ok()).count();
+    let outcomes = admin.delete_records_checked(&topic, &partitions, before).await?;
+    let done = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
+    let deleted = format!("it has deleted records in {done} of {} partitions", partitions.len());
     match outcomes.into_iter().find_map(Result::err).map(ApiError::from) {
-        Some(error) if done > 0 => {
-            Err(error.advising("The records of the other partitions are deleted."))
-        }
-        Some(error) => Err(error),
+        Some(error) => Err(error.after((done > 0).then_some(deleted))),
         None => Ok(json!({ "partitions": done })),
     }
 }

@@ -47,5 +47,5 @@ pub(super) async fn alter(call: &ApiCall) -> ApiResult {
 pub(super) async fn redrive(call: &ApiCall) -> ApiResult {
     let RedriveQuery { group, dry_run } = call.input()?;
     let options = RedriveOptions::default().dry_run(dry_run).patience(REDRIVE_PATIENCE);
-    Ok(json!(call.session.writer().await?.admin().redrive(&group, options).await?))
+    Ok(json!(call.session.writer().await?.admin().redrive_in_steps(&group, options).await?))
 }

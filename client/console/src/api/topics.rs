@@ -134,12 +134,7 @@ pub(super) async fn alter(call: &ApiCall) -> ApiResult {
     let admin = call.session.writer().await?.admin();
     let set = set.into_iter().map(|(key, value)| ConfigChange::Set(key, value));
     let changes: Vec<_> = set.chain(unset.into_iter().map(ConfigChange::Delete)).collect();
-    if !changes.is_empty() {
-        admin.alter_configs(&topic, changes, version).await?;
-    }
-    if let Some(total) = partitions {
-        admin.add_partitions(&topic, total).await?;
-    }
+    admin.alter_topic(&topic, partitions, changes, version).await?;
     Ok(json!({ "topic": topic }))
 }
 

@@ -12,6 +12,7 @@ use wire::RedriveVerdict;
 use super::dead_letters::LetterOfGroup;
 use super::shares::DEAD_LETTER_TOPIC;
 use crate::admin::Admin;
+use crate::admin::PartialFailure;
 use crate::config::ConfigError;
 use crate::error::{Error, ErrorCode, Result};
 use crate::record::{ListedOffset, OffsetSpec, TopicPartition};
@@ -124,6 +125,19 @@ impl Admin {
     /// When there is no such share group, it has no topic for dead letters, a right is missing, or
     /// no node answers in time. Another call goes on from there, and may reopen records twice.
     pub async fn redrive(&self, group: &str, options: RedriveOptions) -> Result<RedriveReport> {
+        self.redrive_in_steps(group, options).await.map_err(|failure| failure.error)
+    }
+
+    /// As [`Self::redrive`].
+    ///
+    /// # Errors
+    /// As there, with the number of records that the group gets again.
+    #[doc(hidden)]
+    pub async fn redrive_in_steps(
+        &self,
+        group: &str,
+        options: RedriveOptions,
+    ) -> std::result::Result<RedriveReport, PartialFailure> {
         // Without this check, the letters of a missing group would be skipped for good.
         Box::pin(self.share_group_lag(group)).await?;
         let topic = match &options.topic {
@@ -139,7 +153,10 @@ impl Admin {
             stalled_since: None,
         };
         for (at, offsets) in Box::pin(redrive.unread()).await? {
-            Box::pin(redrive.partition(&at, offsets)).await?;
+            let outcome = Box::pin(redrive.partition(&at, offsets)).await;
+            let reopened = if redrive.options.dry_run { 0 } else { redrive.report.reopened };
+            outcome
+                .map_err(|error| PartialFailure::after("redriven", reopened, "record", error))?;
         }
         Ok(redrive.report)
     }

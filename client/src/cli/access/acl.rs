@@ -264,8 +264,13 @@ pub(super) async fn run(
             acls.retain(|acl| operations.is_empty() || operations.contains(&acl.operation));
             acls.retain(|acl| granted.as_ref().is_none_or(|granted| granted.contains(acl)));
             let mut changed = None;
-            for part in acls.chunks(AT_ONCE) {
-                changed = Some(admin.remove_acls(part.to_vec()).await?);
+            // The denials go last, so that a failure in between allows nothing new.
+            let mut ordered = acls.clone();
+            ordered.sort_by_key(|acl| acl.denies);
+            for (index, part) in ordered.chunks(AT_ONCE).enumerate() {
+                let done = (index > 0).then(|| format!("it has removed {} ACLs", index * AT_ONCE));
+                let removed = admin.remove_acls(part.to_vec()).await;
+                changed = Some(removed.map_err(|error| Failure::from(error).after(done))?);
             }
             let none =
                 || Failure::new(Exit::Refused, "no ACL names exactly that; see: waymark acl list");

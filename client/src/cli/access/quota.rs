@@ -135,7 +135,8 @@ async fn set_limit(
 ) -> Result<Exit, Failure> {
     let change = LimitChange::of_prefix(prefix).partitions(given.partitions);
     let changed = admin.set_limit(change.stored_bytes(given.stored_bytes)).await?;
-    let mut now = admin.list_limits().await?;
+    let unlisted = |error| Failure::from(error).after(Some("it has stored the limit"));
+    let mut now = admin.list_limits().await.map_err(unlisted)?;
     now.retain(|tenant| tenant.prefix == prefix);
     let text = if now.is_empty() { "it has no limit now".to_owned() } else { tenant_rows(&now) };
     let exit = report(out, &changed, json!({ "limits": now }), &text)?;
@@ -179,7 +180,8 @@ pub(super) async fn run(
         [user, client_id].map(|name| name.map(|it| if it == DEFAULT { String::new() } else { it }));
     let quota = Quota { user, client_id, producer_byte_rate, consumer_byte_rate, request_rate };
     let changed = admin.set_quota(quota.clone()).await?;
-    let mut now = admin.list_quotas().await?;
+    let unlisted = |error| Failure::from(error).after(Some("it has stored the quota"));
+    let mut now = admin.list_quotas().await.map_err(unlisted)?;
     now.retain(|it| (&it.user, &it.client_id) == (&quota.user, &quota.client_id));
     let text = if now.is_empty() { "it has no quota now".to_owned() } else { rows(&now) };
     report(out, &changed, json!({ "quotas": now }), &text)

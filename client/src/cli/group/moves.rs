@@ -184,11 +184,18 @@ async fn perform(
     has_share_offsets: bool,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
-    if has_share_offsets {
+    let mut done = None;
+    if has_share_offsets && !reset.dry_run {
+        let was_share = is_share(&client.admin(), group).await;
+        // A refused reset must not leave a new queue, which would begin at the end of its topics.
+        let planned = client.admin().reset_group_offsets(group, &reset.clone().dry_run()).await;
+        planned.map_err(|error| about(group, &error))?;
         create_for_reset(client, group, &reset).await?;
+        let is_new = !was_share && is_share(&client.admin(), group).await;
+        done = is_new.then_some("it has created the share group");
     }
     let moved = client.admin().reset_group_offsets(group, &reset).await;
-    let moved = moved.map_err(|error| about(group, &error))?;
+    let moved = moved.map_err(|error| about(group, &error).after(done))?;
     print_moves(group, &moved, reset.dry_run, is_share(&client.admin(), group).await, context)
 }
 

@@ -41,7 +41,8 @@ pub(super) async fn run(
     let admin = context.global.connect().await?.admin();
     let options = RedriveOptions::default().dry_run(dry_run).patience(context.global.timeout);
     let options = from_topic.into_iter().fold(options, RedriveOptions::topic);
-    let report = admin.redrive(&group, options).await.map_err(|error| refused(&group, &error))?;
+    let report = admin.redrive_in_steps(&group, options).await;
+    let report = report.map_err(|failed| refused(&group, &failed.error).after(failed.done))?;
     let failure = (report.remaining > 0).then(|| {
         let letters = count(report.remaining, "letter");
         let why = format!("{letters} left, because a partition has as many unfinished records as share.partition.max.record.locks allows; let the group's members work, and repeat this command");

@@ -33,7 +33,8 @@ pub(super) async fn follow(
                 return Err(Failure::new(Exit::Refused, why));
             }
             progress.show(change, &layout);
-            layout = next_layout(admin, &layout, POLL, |note| progress.note(note)).await?;
+            let next = next_layout(admin, &layout, POLL, |note| progress.note(note)).await;
+            layout = next.map_err(|failure| failure.after(Some("it has begun the change")))?;
         }
         Ok(())
     };

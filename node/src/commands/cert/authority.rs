@@ -226,11 +226,26 @@ impl Authority {
     /// Replaces the certificates that expire soon, and those that `also` selects.
     pub(super) fn renew(&self, also: impl Fn(&Issued) -> bool) -> CertResult<Vec<Issued>> {
         let is_due = |it: &Issued| also(it) || it.certificate.is_due(SystemClock.now_ms());
-        let renewed =
-            self.issued()?.into_iter().filter(is_due).map(|Issued { folder, certificate }| {
-                self.issue(folder, &certificate.common_name.unwrap_or_default(), certificate.hosts)
-            });
-        renewed.collect()
+        let mut renewed: Vec<Issued> = Vec::new();
+        for Issued { folder, certificate } in self.issued()?.into_iter().filter(is_due) {
+            match self.issue(
+                folder,
+                &certificate.common_name.unwrap_or_default(),
+                certificate.hosts,
+            ) {
+                Ok(issued) => renewed.push(issued),
+                Err(failure) if renewed.is_empty() => return Err(failure),
+                // These are no longer due, so no repeat would tell anybody to hand them out.
+                Err(CommandFailure(why)) => {
+                    let folders = renewed.iter().map(|done| done.folder.display().to_string());
+                    let folders = Vec::from_iter(folders).join(", ");
+                    return Err(CommandFailure(format!(
+                        "it has renewed {folders}, and then failed: {why}"
+                    )));
+                }
+            }
+        }
+        Ok(renewed)
     }
 
     /// Adds a new CA, which issues all further certificates.

@@ -160,12 +160,23 @@ pub(super) async fn set(given: &SetArguments, host: &HostCommand) -> Printed {
         Some(RegistryMode::Import) if given.force => RegistryChange::ForcedImport,
         mode => RegistryChange::Mode(mode),
     });
-    // A level cannot change in the mode READONLY.
-    let locks = given.mode.is_some_and(|mode| mode.0 == Some(RegistryMode::ReadOnly));
-    for change in if locks { [level, mode] } else { [mode, level] }.into_iter().flatten() {
-        admin.alter_registry(subject, change).await?;
+    let mut changes = Vec::from_iter(mode.into_iter().chain(level));
+    let mut done = None;
+    // A level cannot change in the mode READONLY, so leaving that takes a call of its own.
+    if let (Some(OrDefault(wanted)), Some(_)) = (given.mode, given.compatibility) {
+        let before = admin.describe_subject(subject.unwrap_or_default()).await?;
+        let is_locked = before.settings.within(before.registry).1 == RegistryMode::ReadOnly;
+        if is_locked && wanted.or(subject.and(before.registry.mode)) != Some(RegistryMode::ReadOnly)
+        {
+            admin.alter_registry(subject, changes.remove(0)).await?;
+            done = Some("it has set the mode");
+        }
     }
-    let now = admin.describe_subject(subject.unwrap_or_default()).await?;
+    let altered = admin.alter_registry_at_once(subject, changes).await;
+    altered.map_err(|error| Failure::from(error).after(done))?;
+    let now = admin.describe_subject(subject.unwrap_or_default()).await;
+    let now =
+        now.map_err(|error| Failure::from(error).after(Some("it has stored the settings")))?;
     let (level, mode) = now.settings.within(now.registry);
     let unused =
         if subject.is_some() && now.versions.is_empty() { "; it has no version yet" } else { "" };

@@ -14,6 +14,7 @@ use waymark_proto::v1 as wire;
 use waymark_schemas::{Referenced, Schema};
 
 use super::super::results::{Printed, blocks, lines};
+use super::import_outcome::{ImportProgress, verdict};
 use super::other_registry::{OtherRegistry, in_path};
 
 #[derive(Debug, clap::Args)]
@@ -160,7 +161,12 @@ impl SourceRegistry {
 
     /// Gives the subjects their levels, and returns a sentence for each that keeps another one.
     /// With `keeps_own`, neither the default nor a level that is set here is changed.
-    async fn copy_levels(&self, admin: &Admin, keeps_own: bool) -> Result<Vec<String>, Failure> {
+    async fn copy_levels(
+        &self,
+        admin: &Admin,
+        keeps_own: bool,
+        done: &mut ImportProgress,
+    ) -> Result<Vec<String>, Failure> {
         let listed = admin.list_subjects("").await?;
         let each = listed.subjects.into_iter().map(|one| (one.name, one.settings.compatibility));
         let default = Some(listed.registry.compatibility.unwrap_or_default());
@@ -176,7 +182,8 @@ impl SourceRegistry {
                 None => {
                     admin
                         .alter_registry(Some(&subject), RegistryChange::Compatibility(theirs))
-                        .await?
+                        .await?;
+                    done.settings += 1;
                 }
             }
         }
@@ -265,21 +272,35 @@ pub(super) async fn run(given: &ImportArguments, host: &HostCommand) -> Printed 
     let mut other = OtherRegistry::new(&given.url, settings.unwrap_or_default(), host.timeout())?;
     let admin = host.connect().await?.admin();
     let source = SourceRegistry::read(&mut other).await?;
-    let before = source.differences(&admin).await?;
+    let mut done = ImportProgress::default();
+    let outcome = Box::pin(import(given, &admin, &source, &mut done)).await;
+    outcome.map_err(|failure| failure.after(done.clause()))
+}
+
+async fn import(
+    given: &ImportArguments,
+    admin: &Admin,
+    source: &SourceRegistry,
+    done: &mut ImportProgress,
+) -> Printed {
+    let before = source.differences(admin).await?;
     let missing = before.keys().filter(|name| source.versions.contains_key(name)).count();
     if missing > 0 {
-        begin(&admin, given.force).await?;
+        begin(admin, given.force).await?;
+        done.has_begun = true;
     }
     let mut refusals = BTreeMap::new();
     // Also those that seem to be here: the same id may have another schema.
     for (name, version) in source.in_order() {
-        refusals.extend(copy(&admin, name, version).await?.map(|why| (name.clone(), why)));
+        let refusal = copy(admin, name, version).await?;
+        done.versions += usize::from(refusal.is_none() && before.contains_key(name));
+        refusals.extend(refusal.map(|why| (name.clone(), why)));
     }
     let registry = admin.describe_subject("").await?.registry;
     let is_importing = registry.mode == Some(RegistryMode::Import);
-    let mut of_versions = source.differences(&admin).await?;
+    let mut of_versions = source.differences(admin).await?;
     let has_own = of_versions.keys().any(|name| !source.versions.contains_key(name));
-    let mut differences = source.copy_levels(&admin, has_own || !is_importing).await?;
+    let mut differences = source.copy_levels(admin, has_own || !is_importing, done).await?;
     // A registry that is forced to import keeps its own subjects.
     of_versions.retain(|(subject, _), _| !given.force || source.levels.contains_key(subject));
     of_versions.extend(refusals);
@@ -287,17 +308,19 @@ pub(super) async fn run(given: &ImportArguments, host: &HostCommand) -> Printed 
     differences.extend(
         each.map(|((subject, number), why)| format!("version {number} of {subject}: {why}")),
     );
+    let unparsed = unparsed(admin, source).await?;
     let finishes = is_importing && given.finish && differences.is_empty();
     if finishes {
         for subject in &source.read_only {
             admin
                 .alter_registry(Some(subject), RegistryChange::Mode(Some(RegistryMode::ReadOnly)))
                 .await?;
+            done.settings += 1;
         }
         admin.alter_registry(None, RegistryChange::Mode(None)).await?;
     }
-    let unparsed = unparsed(&admin, &source).await?;
-    Ok(report(&source, missing, differences, unparsed, is_importing && !finishes))
+    let mode = registry.mode.filter(|_| !finishes);
+    Ok(report(source, missing, differences, unparsed, has_own, mode))
 }
 
 fn report(
@@ -305,23 +328,16 @@ fn report(
     missing: usize,
     differences: Vec<String>,
     unparsed: Vec<String>,
-    is_importing: bool,
+    has_own: bool,
+    mode: Option<RegistryMode>,
 ) -> (Exit, Value, String) {
     let (versions, subjects) = (source.versions.len(), source.levels.len() - 1);
     let counts = format!(
         "the other registry has {versions} versions in {subjects} subjects; {missing} were new"
     );
-    let closing = match (differences.is_empty(), is_importing) {
-        (true, true) => {
-            "Both have the same. Once nothing registers there any more, repeat this with --finish."
-        }
-        (true, false) => "Both have the same, and this registry takes registrations.",
-        (false, true) => {
-            "They differ. To take registrations nevertheless: waymark schema set --mode default"
-        }
-        (false, false) => "They differ.",
-    };
+    let closing = verdict(differences.is_empty(), has_own, mode);
+    let is_importing = mode == Some(RegistryMode::Import);
     let result = json!({ "versions": versions, "subjects": subjects, "new_versions": missing, "differences": differences, "unparsed": unparsed, "importing": is_importing });
     let exit = if differences.is_empty() { Exit::Done } else { Exit::Different };
-    (exit, result, blocks([counts, lines(unparsed), lines(differences), closing.to_owned()]))
+    (exit, result, blocks([counts, lines(unparsed), lines(differences), closing]))
 }

@@ -5,10 +5,11 @@
 //! | `reads` | `list` and `show` |
 //! | `changes` | `register`, `check`, `delete` and `set` |
 //! | `other_registry` | reading another registry over its REST API |
-//! | `import` | `import` |
+//! | `import`, `import_outcome` | `import`, and what it says at its end |
 
 mod changes;
 mod import;
+mod import_outcome;
 mod other_registry;
 mod reads;
 

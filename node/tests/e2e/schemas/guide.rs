@@ -105,6 +105,7 @@ async fn a_forced_import_keeps_the_levels_here_and_its_end_protects_what_was_rea
     target.run("schema set --compatibility none");
     let second = target.run(&import);
     assert!(second.contains("takes registrations") && second.contains("odd is served as text"));
+    assert!(!second.contains("Both have the same"), "only this one has the subject own");
     assert!(target.fail("schema set frozen --compatibility none").contains("READONLY"));
     assert!(target.run(&format!("schema check frozn {long}")).contains("no version to compare"));
 
@@ -112,4 +113,7 @@ async fn a_forced_import_keeps_the_levels_here_and_its_end_protects_what_was_rea
     let printed = String::from_utf8_lossy(&checked.stdout);
     assert!(checked.status.code() == Some(4) && printed.contains("READONLY"), "{checked:?}");
     target.run(&format!("schema register own {long}"));
+    target.run("schema set --mode readonly");
+    let locked = String::from_utf8(waymark(&target, &import, "").stdout).unwrap();
+    assert!(locked.contains("0 were new") && !locked.contains("takes registrations"), "{locked}");
 }
