@@ -40,6 +40,20 @@ pub fn origin(cluster_id: &str, topic_id: Option<crate::ids::TopicId>) -> String
     format!("{cluster_id}/{}", topic_id.map(|id| id.to_string()).unwrap_or_default())
 }
 
+/// Advises deleting a topic that may have the only copy of some records. It saves all of them,
+/// because two logs do not always show where they part.
+#[doc(hidden)]
+#[must_use]
+pub fn deletion_advice(topic: &str) -> String {
+    let save = SuggestedCommand::new("consume").operand(topic).flag("exit-at-end");
+    let save = save.option("output", "json");
+    let delete = SuggestedCommand::new("topic delete").operand(topic);
+    format!(
+        "save the output of `{save}`, and then run `{delete}`, which deletes the records and the \
+         committed offsets here"
+    )
+}
+
 /// Says why the copy of a partition has stopped at the offset `end`, and what to do. `kind` and
 /// `offset` are the fields of a `MirrorProblem`.
 #[must_use]
@@ -52,8 +66,8 @@ pub fn problem_text(
 ) -> String {
     use MirrorProblemKind as Kind;
     let promote = SuggestedCommand::new("mirror promote").operand(topic).flag("force");
-    let delete = SuggestedCommand::new("topic delete").operand(topic);
-    let choose = format!("Keep the copy with `{promote}`, or start it again with `{delete}`");
+    let delete = deletion_advice(topic);
+    let choose = format!("Keep the copy with `{promote}`. To start it again instead, {delete}");
     let skip = SuggestedCommand::new("mirror skip")
         .operand(format_args!("{topic}/{partition}"))
         .option("to", offset.unwrap_or(end.saturating_add(1)));
@@ -65,8 +79,8 @@ pub fn problem_text(
         }
         Kind::Recreated => format!("the source's topic was deleted and created again. {choose}"),
         Kind::Deleted => format!(
-            "the source no longer has this partition. Keep the copy with `{promote}`, or remove it \
-             with `{delete}`"
+            "the source no longer has this partition. Keep the copy with `{promote}`. To remove it \
+             instead, {delete}"
         ),
         Kind::Denied => {
             "the source denies the right to read the topic. Grant the mirror's user READ there"

@@ -8,7 +8,7 @@ use waymark_node_base::mutants;
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use crate::context::{Mirror, name_of, patiently};
-use crate::error::Result;
+use crate::error::{MirrorError, Result};
 use crate::source::SourceAcl;
 
 /// Kafka's numbers.
@@ -240,11 +240,20 @@ impl Mirror {
     /// # Errors
     /// Without the right to alter the destination.
     pub async fn apply_acls(&self, plan: &AclPlan, prunes: bool) -> Result<()> {
-        for some in plan.revoked.chunks(MOST_ACLS).filter(|_| prunes) {
-            self.admin.remove_acls(some.to_vec()).await?;
-        }
-        for some in plan.missing.chunks(MOST_ACLS) {
-            self.admin.add_acls(some.to_vec()).await?;
+        let revoked = if prunes { &plan.revoked[..] } else { &[] };
+        let mut removed = 0;
+        let mut added = 0;
+        // Both share a call, so that a refused addition takes no right away.
+        while removed < revoked.len() || added < plan.missing.len() {
+            let remove = &revoked[removed..revoked.len().min(removed + MOST_ACLS)];
+            let add =
+                &plan.missing[added..plan.missing.len().min(added + MOST_ACLS - remove.len())];
+            let done = (removed + added > 0)
+                .then(|| format!("it has removed {removed} ACLs and added {added}"));
+            let replaced = self.admin.replace_acls(remove, add).await;
+            replaced.map_err(|error| MirrorError::from(error).after(done))?;
+            removed += remove.len();
+            added += add.len();
         }
         Ok(())
     }

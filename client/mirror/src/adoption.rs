@@ -1,10 +1,12 @@
 //! Turns a read-only topic into a mirror of the topic that was once promoted from it: a failback.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use waymark_client::{GroupFilter, GroupType, OffsetSpec, TopicPartition};
 use waymark_node_base::mutants;
 use waymark_proto::ids::TopicId;
-use waymark_proto::mirror::{ORIGIN_KEY, READ_ONLY_KEY, origin};
+use waymark_proto::mirror::{ORIGIN_KEY, READ_ONLY_KEY, deletion_advice, origin};
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 use wire::change_mirror_request::Change;
@@ -27,10 +29,14 @@ impl Mirror {
     /// If the topic takes records, is not the origin of the source's, or has records that the
     /// source lacks.
     pub async fn adopt(&self, name: &str) -> Result<Vec<String>> {
-        patiently(self.options.patience, || self.try_adoption(name)).await
+        let marked = AtomicBool::new(false);
+        let adopted = patiently(self.options.patience, || self.try_adoption(name, &marked)).await;
+        let done =
+            || format!("it has marked committed offsets of {name} as copies, without moving them");
+        adopted.map_err(|error| error.after(marked.into_inner().then(done)))
     }
 
-    async fn try_adoption(&self, name: &str) -> Result<Vec<String>> {
+    async fn try_adoption(&self, name: &str, marked: &AtomicBool) -> Result<Vec<String>> {
         let topic = self.calls.describe(&[name.to_owned()]).await?.pop().unwrap_or_default();
         if topic.state() == wire::MirrorTopicState::Mirroring {
             let other = || refused(name, "it is a mirror of another cluster");
@@ -51,7 +57,7 @@ impl Mirror {
             self.check_logs(&topic, &at_source).await?;
         }
         // First the offsets, so that a repeat of the command finds the topic not adopted yet.
-        let staying = self.take_over_offsets(&topic).await?;
+        let staying = self.take_over_offsets(&topic, marked).await?;
         let adopt = wire::AdoptTopic {
             topic_id: id_of(&topic),
             expected_version: topic.version,
@@ -70,12 +76,12 @@ impl Mirror {
         if settings.unwrap_or_default().get(ORIGIN_KEY).is_some_and(|named| named.value == own) {
             return Ok(());
         }
-        let delete = SuggestedCommand::new("topic delete").operand(name);
+        let delete = deletion_advice(name);
         Err(refused(
             name,
             format!(
-                "the source's topic was never a mirror of this one. Check the source's address, or \
-             copy the topic anew after `{delete}`"
+                "the source's topic was never a mirror of this one. Check the source's address. \
+                 To copy the topic anew, {delete}"
             ),
         ))
     }
@@ -106,19 +112,19 @@ impl Mirror {
         if lacking.is_empty() {
             return Ok(());
         }
-        let delete = SuggestedCommand::new("topic delete").operand(name);
+        let delete = deletion_advice(name);
         Err(refused(
             name,
-            format!(
-                "the source lacks {}. Save those records with `waymark consume`, and then copy the \
-             topic anew after `{delete}`",
-                lacking.join(", ")
-            ),
+            format!("the source lacks {}. To copy the topic anew, {delete}", lacking.join(", ")),
         ))
     }
 
     /// Marks the topic's committed offsets as imported, so that the source's replace them.
-    async fn take_over_offsets(&self, topic: &wire::MirrorTopic) -> Result<Vec<String>> {
+    async fn take_over_offsets(
+        &self,
+        topic: &wire::MirrorTopic,
+        marked: &AtomicBool,
+    ) -> Result<Vec<String>> {
         let (listed, types) = self.admin.list_groups_with_types(&GroupFilter::default()).await?;
         if let Some(node) = listed.silent_nodes.first() {
             return Err(MirrorError::NotYet(format!("node {node} has not listed its groups")));
@@ -126,13 +132,18 @@ impl Mirror {
         let groups = listed.groups.into_iter().map(|listing| listing.group);
         let groups = groups.filter(|group| types.get(group) != Some(&GroupType::Share));
         let groups: Vec<String> = groups.filter(|group| self.options.groups.has(group)).collect();
-        let each = stream::iter(groups).map(|group| self.take_over(group, topic));
+        let each = stream::iter(groups).map(|group| self.take_over(group, topic, marked));
         let staying: Vec<Option<String>> = each.buffered(GROUPS_AT_ONCE).try_collect().await?;
         Ok(staying.into_iter().flatten().collect())
     }
 
     /// Returns the group if it has members and offsets in the topic.
-    async fn take_over(&self, group: String, topic: &wire::MirrorTopic) -> Result<Option<String>> {
+    async fn take_over(
+        &self,
+        group: String,
+        topic: &wire::MirrorTopic,
+        marked: &AtomicBool,
+    ) -> Result<Option<String>> {
         let stored = self.calls.offsets(&group).await?;
         let own = stored.offsets.into_iter().filter(|offset| offset.topic_id == id_of(topic));
         let own = own.filter(|offset| offset.offset >= 0).map(|offset| wire::OffsetImport {
@@ -155,7 +166,9 @@ impl Mirror {
                 source_has_members: true,
                 takes_over: true,
             };
-            if self.calls.import_offsets(request).await?.contains(&false) {
+            let imported = self.calls.import_offsets(request).await?;
+            marked.fetch_or(imported.contains(&true), Ordering::Relaxed);
+            if imported.contains(&false) {
                 return Err(MirrorError::NotYet(format!("group {group:?} still commits here")));
             }
         }

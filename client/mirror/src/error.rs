@@ -41,6 +41,14 @@ pub enum MirrorError {
     /// The destination has refused a call, or does not answer.
     #[error("the destination: {0}")]
     Destination(#[from] waymark_client::Error),
+    /// A step has failed after others have changed something.
+    #[error("{done}, and then failed: {cause}")]
+    Partial {
+        /// What has changed, as a clause.
+        done: String,
+        /// The error of the last step.
+        cause: Box<Self>,
+    },
 }
 
 fn cure(code: ResponseError) -> &'static str {
@@ -59,6 +67,11 @@ fn cure(code: ResponseError) -> &'static str {
 }
 
 impl MirrorError {
+    /// Adds what has changed before the failure, if anything.
+    pub(crate) fn after(self, done: Option<String>) -> Self {
+        done.into_iter().fold(self, |cause, done| Self::Partial { done, cause: Box::new(cause) })
+    }
+
     /// Turns one of Kafka's error codes into a result.
     pub(crate) fn check(code: i16, what: impl FnOnce() -> String) -> Result<()> {
         ResponseError::try_from_code(code)
@@ -79,6 +92,7 @@ impl MirrorError {
             Self::Destination(error) => {
                 matches!(error.class(), ErrorClass::Retryable | ErrorClass::Ambiguous)
             }
+            Self::Partial { cause, .. } => cause.may_pass(),
             Self::Unusable(_) | Self::Refused(_) => false,
         }
     }

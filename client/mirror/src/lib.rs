@@ -12,8 +12,8 @@
 //! | `copier` | fetching and importing the records of all partitions |
 //! | `offsets` | copying committed offsets |
 //! | `running` | all of that at once, for `mirror run` |
-//! | `verify`, `reader` | comparing both sides as a consumer sees them |
-//! | `promotion`, `adoption`, `skipping` | the operator's changes of a mirror topic |
+//! | `verify`, `verify_range`, `reader` | comparing both sides as a consumer sees them |
+//! | `promotion`, `promotion_calls`, `adoption`, `skipping` | the operator's changes of a topic |
 //! | `acls` | copying ACLs without widening access |
 
 mod acls;
@@ -26,6 +26,7 @@ mod error;
 mod offsets;
 mod options;
 mod promotion;
+mod promotion_calls;
 mod reader;
 mod running;
 mod skipping;
@@ -33,6 +34,7 @@ mod source;
 mod topic_settings;
 mod topics;
 mod verify;
+mod verify_range;
 
 pub use acls::AclPlan;
 pub use context::Mirror;

@@ -7,11 +7,11 @@ use tokio::time::{Instant, sleep};
 use waymark_client::{Admin, MirrorTopic, TopicPartition};
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
-use wire::change_mirror_request::Change;
 
-use crate::context::{Mirror, id_of, name_of, partition_of, patiently, source_id_of};
+use crate::context::{Mirror, name_of, partition_of, patiently, source_id_of};
 use crate::error::{MirrorError, Result};
 use crate::options::Selection;
+use crate::promotion_calls::promote_all;
 use crate::source::{LogBound, SourceTopic};
 use crate::topic_settings::copied;
 use crate::topics::differing;
@@ -28,6 +28,8 @@ pub struct Promotion {
     pub topics: Vec<MirrorTopic>,
     /// A sentence for each partition that has grown at the source since.
     pub grown: Vec<String>,
+    /// A sentence for each thing at the source that may be lost, and was not checked.
+    pub unchecked: Vec<String>,
 }
 
 /// Returns the selected topics that are mirrors now. With a name, only those of that mirror.
@@ -45,7 +47,7 @@ pub async fn mirror_topics(
     Ok(own.map(|topic| topic.name).filter(|name| selection.has(name)).collect())
 }
 
-fn is_mirroring(topic: &wire::MirrorTopic) -> bool {
+pub(crate) fn is_mirroring(topic: &wire::MirrorTopic) -> bool {
     topic.state() == wire::MirrorTopicState::Mirroring
 }
 
@@ -70,16 +72,6 @@ pub async fn force_promotion(admin: &Admin, names: &[String]) -> Result<Vec<Mirr
     let topics = described(admin, names).await?;
     promote_all(admin, &topics).await?;
     Ok(topics.iter().map(MirrorTopic::of).collect())
-}
-
-async fn promote_all(admin: &Admin, topics: &[wire::MirrorTopic]) -> Result<()> {
-    let calls = &admin.mirror_calls();
-    let each =
-        topics.iter().map(|topic| wire::PromoteMirror { topic_id: id_of(topic), link: topic.link });
-    let each = stream::iter(Vec::from_iter(each)).map(Ok);
-    Ok(each
-        .try_for_each_concurrent(AT_ONCE, |promote| calls.change(Change::Promote(promote)))
-        .await?)
 }
 
 fn waits(why: String) -> MirrorError {
@@ -144,7 +136,27 @@ impl Mirror {
         let grown = patiently(self.options.patience, || self.grown_since(&topics, &ends)).await;
         let unknown = |error| vec![format!("the source may have grown meanwhile: {error}")];
         let topics = topics.iter().map(MirrorTopic::of).collect();
-        Ok(Promotion { topics, grown: grown.unwrap_or_else(unknown) })
+        let unchecked = Box::pin(self.unchecked_queues()).await;
+        Ok(Promotion { topics, grown: grown.unwrap_or_else(unknown), unchecked })
+    }
+
+    async fn unchecked_queues(&self) -> Vec<String> {
+        let mut unchecked = Vec::new();
+        for listed in self.source.groups().await {
+            let mut queues = listed.unwrap_or_else(|error| {
+                unchecked.push(format!("the source's share groups are unknown: {error}"));
+                Vec::new()
+            });
+            queues.retain(|group| group.is_share && self.options.groups.has(&group.name));
+            unchecked.extend(queues.iter().map(|queue| {
+                format!(
+                    "share group {:?} is not copied, and it is unknown whether it has finished \
+                     these topics at the source",
+                    queue.name
+                )
+            }));
+        }
+        unchecked
     }
 
     /// Returns the ends of all partitions, if records, settings and offsets are copied.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, stream};
 use waymark_proto::ids::TopicId;
+use waymark_proto::mirror::deletion_advice;
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 use wire::change_mirror_request::Change;
@@ -144,7 +145,7 @@ impl Mirror {
         present: Option<&wire::MirrorTopic>,
         is_listed: bool,
     ) -> PlannedAction {
-        let delete = SuggestedCommand::new("topic delete").operand(&topic.name);
+        let delete = deletion_advice(&topic.name);
         let is_mirroring =
             |own: &wire::MirrorTopic| own.state() == wire::MirrorTopicState::Mirroring;
         PlannedAction::Blocked(match present {
@@ -156,9 +157,7 @@ impl Mirror {
                 return PlannedAction::Continue;
             }
             Some(own) if self.is_source_of(own) => {
-                format!(
-                    "the source's topic was created again. Start the copy again with `{delete}`"
-                )
+                format!("the source's topic was created again. To copy it anew, {delete}")
             }
             Some(own) if is_mirroring(own) => format!(
                 "the topic here copies cluster {:?}, but the source is {:?}. Correct the source's \
@@ -167,8 +166,8 @@ impl Mirror {
                 self.source_cluster
             ),
             _ => format!(
-                "a topic of this name exists here, and stays as it is. Exclude it, remove it with \
-                 `{delete}`, or for a failback run `{}`",
+                "a topic of this name exists here, and stays as it is. Exclude it, or for a \
+                 failback run `{}`. To replace it by a copy, {delete}",
                 SuggestedCommand::new("mirror adopt").operand(&topic.name)
             ),
         })

@@ -1,30 +1,24 @@
 //! Compares mirror topics with their source as a consumer sees them: records, partitions, settings
-//! and committed offsets. What is only not copied yet is no difference.
+//! and committed offsets. What is only not copied yet is no difference, unless it never will be.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures::{StreamExt as _, stream};
 use kafka_protocol::error::ResponseError;
-use ring::digest::{SHA256, digest};
 use tokio::time::sleep;
-use waymark_client::{ErrorCode, OffsetSpec, TopicPartition};
-use waymark_proto::batch::PlainRecord;
+use waymark_client::{ErrorCode, TopicPartition};
 use waymark_proto::v1 as wire;
 
 use crate::context::{Mirror, id_of, name_of, partition_of, patiently, source_id_of};
 use crate::error::{MirrorError, Result};
-use crate::promotion::described;
-use crate::reader::{RangeReader, Side};
+use crate::promotion::{described, is_mirroring};
+use crate::reader::Side;
 use crate::source::LogBound;
 use crate::topic_settings::copied;
 use crate::topics::differing;
 
 const PARTITIONS_AT_ONCE: usize = 4;
-/// The most keys that one pass over a compacted partition remembers, in about 64 MB.
-const MOST_KEYS: usize = 1 << 20;
-/// The most differences that are named for a partition.
-const NAMED_DIFFERENCES: usize = 5;
 /// How often a comparison begins again because retention has overtaken it.
 const ATTEMPTS: usize = 3;
 
@@ -40,64 +34,58 @@ pub struct VerifiedTopic {
     pub uncopied_records: i64,
     /// A sentence for each difference. Only the first ones of a partition are named.
     pub differences: Vec<String>,
+    /// A sentence for each further range of the source that was not compared.
+    pub unchecked: Vec<String>,
 }
 
-/// The offset of each key's newest value at the source and here, by the key's digest.
-type NewestValues = BTreeMap<u128, [Option<i64>; 2]>;
-
-/// One pass over a range of a partition.
-#[derive(Debug, Default)]
-struct RangeComparison {
-    records: u64,
-    differences: Vec<String>,
-    newest: NewestValues,
-}
-
-/// The share of the keys that a pass remembers: those whose digest leaves `rest` modulo `passes`.
-#[derive(Debug, Clone, Copy)]
-struct KeyShare {
-    rest: u128,
-    passes: u128,
-}
-
-fn key_digest(record: &PlainRecord) -> Option<u128> {
-    let hash = digest(&SHA256, record.key.as_ref()?);
-    hash.as_ref().first_chunk().copied().map(u128::from_be_bytes)
-}
-
-impl RangeComparison {
-    fn note(&mut self, difference: String) {
-        if self.differences.len() < NAMED_DIFFERENCES {
-            self.differences.push(difference);
-        }
-    }
-
-    /// Compares what the two sides have at one offset. `share` is `None` without compaction.
-    fn add(&mut self, offset: i64, pair: &[Option<PlainRecord>; 2], share: Option<KeyShare>) {
-        if let [Some(theirs), Some(ours)] = pair {
-            self.records += 1;
-            if theirs != ours {
-                self.note(format!("offset {offset} has another record here"));
-            }
-        }
-        for (side, record) in pair.iter().enumerate() {
-            let Some(record) = record else { continue };
-            match share.and_then(|share| Some((share, key_digest(record)?))) {
-                Some((share, key)) if key % share.passes == share.rest => {
-                    self.newest.entry(key).or_default()[side] =
-                        record.value.as_ref().map(|_| offset);
-                }
-                None if pair[1 - side].is_none() => self.note(one_sided(offset, side == 0)),
-                Some(_) | None => {}
-            }
-        }
+impl VerifiedTopic {
+    /// Returns whether every record of the source was compared.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.uncopied_records == 0 && self.unchecked.is_empty()
     }
 }
 
-fn one_sided(offset: i64, is_at_source: bool) -> String {
-    match is_at_source {
-        true => format!("the record at offset {offset} is missing here"),
-        false => format!("the record at offset {offset} is not at the source"),
+/// The offsets of a partition that a consumer of committed records can read on each side.
+struct PartitionBounds {
+    ours: Range<i64>,
+    theirs: Range<i64>,
+    /// The source's high watermark, just before.
+    written_end: i64,
+}
+
+impl PartitionBounds {
+    fn common(&self) -> Range<i64> {
+        self.theirs.start.max(self.ours.start)..self.theirs.end.min(self.ours.end)
+    }
+
+    /// Judges the ends. `stop` says why the copy of the partition has stopped.
+    fn difference(&self, is_promoted: bool, stop: Option<&str>) -> Option<String> {
+        let our_end = self.ours.end;
+        let source_end = self.theirs.end;
+        let last = self.written_end.max(source_end) - 1;
+        if is_promoted {
+            (last >= our_end).then(|| {
+                format!(
+                    "offsets {our_end} to {last} are only at the source, and nothing copies them \
+                     after the promotion. Stop its producers, and produce those records here"
+                )
+            })
+        } else if source_end < our_end {
+            Some(format!("the source ends at offset {source_end}, and the copy at {our_end}"))
+        } else {
+            stop.filter(|_| source_end > our_end).map(|why| format!("the copy has stopped: {why}"))
+        }
+    }
+
+    fn unchecked(&self) -> impl Iterator<Item = String> {
+        let removed = self.theirs.start..self.ours.start.min(self.theirs.end);
+        let undecided = self.theirs.end..self.written_end;
+        let all =
+            [(removed, "they are no longer here"), (undecided, "a transaction is open there")];
+        all.into_iter().filter(|(range, _)| !range.is_empty()).map(|(Range { start, end }, why)| {
+            format!("the source's offsets {start} to {} were not compared: {why}", end - 1)
+        })
     }
 }
 
@@ -118,9 +106,14 @@ impl Mirror {
                 );
             }
             topics = self.filled_topics().await?;
+            for topic in patiently(self.options.patience, || self.promoted_topics()).await? {
+                let one =
+                    patiently(self.options.patience, || self.verify_topic(&topic, true)).await?;
+                verified.insert(one.name.clone(), one);
+            }
         }
         for topic in &topics {
-            let one = patiently(self.options.patience, || self.verify_topic(topic)).await?;
+            let one = patiently(self.options.patience, || self.verify_topic(topic, false)).await?;
             verified.entry(one.name.clone()).or_insert(one);
         }
         let mut of_offsets =
@@ -138,6 +131,18 @@ impl Mirror {
                 .for_each(|topic| topic.differences.push(difference.clone()));
         }
         Ok(verified.into_values().collect())
+    }
+
+    /// Describes the selected topics that are promoted, and that the source still has.
+    async fn promoted_topics(&self) -> Result<Vec<wire::MirrorTopic>> {
+        let at_source = self.source.metadata(None).await?.topics;
+        let mut topics = self.calls.describe(&[]).await?;
+        topics.retain(|topic| {
+            let name = name_of(topic);
+            let is_selected = self.options.selects_topic(name) && at_source.contains_key(name);
+            is_selected && self.is_source_of(topic) && !is_mirroring(topic)
+        });
+        Ok(topics)
     }
 
     async fn offset_differences(
@@ -162,7 +167,12 @@ impl Mirror {
         Ok(differences)
     }
 
-    async fn verify_topic(&self, topic: &wire::MirrorTopic) -> Result<VerifiedTopic> {
+    /// With `only_records`, the topic may have other settings and more partitions here.
+    async fn verify_topic(
+        &self,
+        topic: &wire::MirrorTopic,
+        only_records: bool,
+    ) -> Result<VerifiedTopic> {
         let name = name_of(topic);
         if !self.is_source_of(topic) {
             return Err(MirrorError::Refused(format!(
@@ -181,14 +191,14 @@ impl Mirror {
         }
         at_source.check()?;
         let (theirs, ours) = (at_source.partitions(), topic.partition_count);
-        if theirs != ours {
+        if theirs > ours || (theirs < ours && !only_records) {
             verified
                 .differences
                 .push(format!("it has {theirs} partitions at the source, and {ours} here"));
         }
         let settings = self.source.settings(&[name.to_owned()]).await?.remove(name).transpose()?;
         let settings = copied(&settings.unwrap_or_default());
-        for config in differing(topic, &settings) {
+        for config in differing(topic, &settings).into_iter().filter(|_| !only_records) {
             verified.differences.push(format!(
                 "{} is {} at the source, but not here",
                 config.key,
@@ -204,6 +214,7 @@ impl Mirror {
             verified.records += partition.records;
             verified.uncopied_records += partition.uncopied_records;
             verified.differences.extend(partition.differences);
+            verified.unchecked.extend(partition.unchecked);
         }
         Ok(verified)
     }
@@ -216,134 +227,46 @@ impl Mirror {
     ) -> Result<VerifiedTopic> {
         let at = TopicPartition::new(name_of(topic), number);
         let mut attempts = 1..ATTEMPTS;
-        let (common, source_end, our_end, compared) = loop {
-            // Ours first: the source then reaches at least as far, unless it has lost records.
-            let ours = self.bounds(Side::Destination, &at).await?;
-            let theirs = self.bounds(Side::Source, &at).await?;
-            let common = theirs.start.max(ours.start)..theirs.end.min(ours.end);
-            match Box::pin(self.compare_range(&at, common.clone(), is_compacted)).await {
+        let (bounds, records, mut differences) = loop {
+            let bounds = Box::pin(self.both_bounds(&at)).await?;
+            match Box::pin(self.compare_range(&at, bounds.common(), is_compacted)).await {
+                Ok(compared) => break (bounds, compared.records, compared.differences),
                 Err(error) if is_overtaken(&error) && attempts.next().is_some() => {}
-                Err(MirrorError::Refused(why)) => {
-                    break (
-                        common,
-                        theirs.end,
-                        ours.end,
-                        RangeComparison { differences: vec![why], ..Default::default() },
-                    );
-                }
-                compared => break (common, theirs.end, ours.end, compared?),
+                Err(MirrorError::Refused(why)) => break (bounds, 0, vec![why]),
+                Err(error) => return Err(error),
             }
         };
-        let mut differences = compared.differences;
-        if topic.state() == wire::MirrorTopicState::Mirroring && source_end < our_end {
-            differences
-                .push(format!("the source ends at offset {source_end}, and the copy at {our_end}"));
-        }
+        let stopped = partition_of(topic, number).ok().filter(|own| own.problem.is_some());
+        differences
+            .extend(bounds.difference(!is_mirroring(topic), stopped.map(|own| &*own.warning)));
         if differences.is_empty() && partition_of(topic, number).is_ok_and(|own| own.needs_verify) {
             let request = wire::ConfirmVerifiedRequest {
                 topic_id: id_of(topic),
                 partition: Some(number),
                 link: topic.link,
-                end: common.end,
+                end: bounds.common().end,
             };
             self.calls.confirm_verified(request).await?;
         }
+        let located = |text: String| format!("partition {number}: {text}");
         Ok(VerifiedTopic {
             name: String::new(),
-            records: compared.records,
-            uncopied_records: (source_end - our_end).max(0),
-            differences: differences
-                .into_iter()
-                .map(|text| format!("partition {number}: {text}"))
-                .collect(),
+            records,
+            uncopied_records: (bounds.theirs.end - bounds.ours.end).max(0),
+            differences: differences.into_iter().map(located).collect(),
+            unchecked: bounds.unchecked().map(located).collect(),
         })
     }
 
-    /// Returns the offsets that a consumer of committed records can read.
-    async fn bounds(&self, cluster: Side, at: &TopicPartition) -> Result<Range<i64>> {
-        if cluster == Side::Source {
-            return patiently(self.options.patience, || async {
-                let topic = self.source.topic(&at.topic).await?;
-                let leader = topic.leader(at.partition)?;
-                let start = self.source.log_bound(leader, at, LogBound::Start).await?;
-                Ok(start..self.source.log_bound(leader, at, LogBound::LastStable).await?)
-            })
-            .await;
-        }
-        let start = self.admin.list_offsets([at.clone()], OffsetSpec::Earliest).await?;
-        let end = self.admin.list_offsets([at.clone()], OffsetSpec::Latest).await?;
-        let [start, end] = [start, end].map(|listed| listed.first().and_then(|only| only.offset));
-        Ok(start.unwrap_or(0)..end.unwrap_or(0))
-    }
-
-    /// Compares every record, and of a compacted partition also the newest value of each key. That
-    /// takes several passes if it has more keys than fit the memory.
-    async fn compare_range(
-        &self,
-        at: &TopicPartition,
-        range: Range<i64>,
-        is_compacted: bool,
-    ) -> Result<RangeComparison> {
-        let mut share = KeyShare { rest: 0, passes: 1 };
-        loop {
-            let mut compared =
-                self.pass(at, range.clone(), Some(share).filter(|_| is_compacted)).await?;
-            if compared.newest.len() > MOST_KEYS {
-                share = KeyShare { rest: 0, passes: share.passes * 4 };
-                continue;
-            }
-            let mut newest = std::mem::take(&mut compared.newest);
-            newest.retain(|_, [theirs, ours]| theirs != ours);
-            self.drop_superseded(at, range.end, &mut newest).await?;
-            for [theirs, ours] in newest.into_values() {
-                compared.note(one_sided(theirs.max(ours).unwrap_or(0), theirs > ours));
-            }
-            share.rest += 1;
-            if share.rest == share.passes || !compared.differences.is_empty() {
-                return Ok(compared);
-            }
-        }
-    }
-
-    /// Reads both sides once. Ends early if it meets more than [`MOST_KEYS`].
-    async fn pass(
-        &self,
-        at: &TopicPartition,
-        range: Range<i64>,
-        share: Option<KeyShare>,
-    ) -> Result<RangeComparison> {
-        let mut theirs = RangeReader::new(self, Side::Source, at, range.clone());
-        let mut ours = RangeReader::new(self, Side::Destination, at, range);
-        let mut compared = RangeComparison::default();
-        while compared.newest.len() <= MOST_KEYS {
-            let next = [theirs.peek().await?, ours.peek().await?];
-            let Some(offset) = next.into_iter().flatten().min() else { break };
-            compared.add(offset, &[theirs.take_at(offset), ours.take_at(offset)], share);
-        }
-        Ok(compared)
-    }
-
-    /// Drops the keys that have a record from an offset on, for which either side may have
-    /// compacted their earlier ones.
-    async fn drop_superseded(
-        &self,
-        at: &TopicPartition,
-        from: i64,
-        keys: &mut NewestValues,
-    ) -> Result<()> {
-        for cluster in [Side::Source, Side::Destination] {
-            if keys.is_empty() {
-                break;
-            }
-            let bounds = self.bounds(cluster, at).await?;
-            let mut later = RangeReader::new(self, cluster, at, from.max(bounds.start)..bounds.end);
-            while let Some(offset) = later.peek().await? {
-                if let Some(key) = later.take_at(offset).as_ref().and_then(key_digest) {
-                    keys.remove(&key);
-                }
-            }
-        }
-        Ok(())
+    async fn both_bounds(&self, at: &TopicPartition) -> Result<PartitionBounds> {
+        // Ours first: the source then reaches at least as far, unless it has lost records.
+        let ours = self.bounds(Side::Destination, at).await?;
+        let written_end = patiently(self.options.patience, || async {
+            let topic = self.source.topic(&at.topic).await?;
+            self.source.log_bound(topic.leader(at.partition)?, at, LogBound::HighWatermark).await
+        })
+        .await?;
+        Ok(PartitionBounds { ours, theirs: self.bounds(Side::Source, at).await?, written_end })
     }
 }
 
@@ -356,34 +279,21 @@ fn is_overtaken(error: &MirrorError) -> bool {
 mod tests {
     use super::*;
 
-    fn record(offset: i64, value: Option<&'static str>) -> Option<PlainRecord> {
-        let (key, value) = (Some("k".into()), value.map(Into::into));
-        Some(PlainRecord { key, value, offset, ..PlainRecord::default() })
+    #[test]
+    fn uncopied_records_differ_only_if_no_copy_will_bring_them() {
+        let behind = PartitionBounds { ours: 0..5, theirs: 0..8, written_end: 8 };
+        assert_eq!(behind.difference(false, None), None);
+        assert!(behind.difference(false, Some("too large")).unwrap().contains("too large"));
+        assert!(behind.difference(true, None).unwrap().contains("offsets 5 to 7"));
+        let ahead = PartitionBounds { ours: 0..9, ..behind };
+        assert_eq!(ahead.difference(true, None), None);
+        assert!(ahead.difference(false, None).is_some());
     }
 
     #[test]
-    fn without_compaction_every_record_must_be_the_same_on_both_sides() {
-        let mut compared = RangeComparison::default();
-        compared.add(0, &[record(0, Some("a")), record(0, Some("a"))], None);
-        compared.add(1, &[record(1, Some("a")), record(1, Some("b"))], None);
-        compared.add(2, &[record(2, Some("a")), None], None);
-        let expected =
-            ["offset 1 has another record here", "the record at offset 2 is missing here"];
-        assert_eq!(compared.differences, expected);
-    }
-
-    #[test]
-    fn with_compaction_only_the_newest_value_of_a_key_counts() {
-        let newest = |pairs: &[[Option<PlainRecord>; 2]]| {
-            let mut compared = RangeComparison::default();
-            for (offset, pair) in (0..).zip(pairs) {
-                compared.add(offset, pair, Some(KeyShare { rest: 0, passes: 1 }));
-            }
-            assert_eq!(compared.differences, [""; 0]);
-            compared.newest.into_values().next().unwrap()
-        };
-        let (value, tombstone) = (record(0, Some("a")), record(1, None));
-        assert_eq!(newest(&[[value.clone(), None], [tombstone, None]]), [None, None]);
-        assert_eq!(newest(&[[None, value]]), [None, Some(0)], "a tombstone was missed");
+    fn an_open_transaction_at_the_source_hides_no_late_record() {
+        let open = PartitionBounds { ours: 0..5, theirs: 0..5, written_end: 8 };
+        assert!(open.difference(true, None).unwrap().contains("offsets 5 to 7"));
+        assert!(open.unchecked().any(|text| text.contains("5 to 7 were not compared")));
     }
 }

@@ -232,6 +232,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_group_is_not_ready_while_it_is_behind_at_work_or_in_a_doubtful_topic() {
+        let state = |source_offset, source_has_members, topic| {
+            let offset = wire::MirroredOffset {
+                offset: 5,
+                source_offset,
+                source_has_members,
+                ..Default::default()
+            };
+            let stored = wire::DescribeMirroredOffsetsResponse {
+                offsets: vec![offset],
+                ..Default::default()
+            };
+            MirrorGroup::of("g".into(), &stored, &[(Bytes::new(), topic)].into()).unwrap().state
+        };
+        assert_eq!(state(Some(5), false, MirrorState::CaughtUp), MirrorGroupState::Ready);
+        assert_eq!(state(Some(9), false, MirrorState::CaughtUp), MirrorGroupState::Behind);
+        assert_eq!(state(Some(5), true, MirrorState::CaughtUp), MirrorGroupState::AtSource);
+        assert_eq!(state(Some(5), false, MirrorState::Unknown), MirrorGroupState::Blocked);
+    }
+
+    #[test]
     fn a_first_copy_that_has_just_begun_has_not_caught_up() {
         let copied = |high_watermark| wire::MirrorPartition {
             log_start_offset: 5_000,

@@ -22,9 +22,13 @@ const STATES = {
 /** @param {{ state: string }} row */
 const stateOf = (row) => state(...(STATES[row.state] ?? ['unknown', 'Unknown']));
 
+/** The sums lack the partitions that have not answered. @param {MirrorRow} row */
+const isUnknown = (row) => row.lag_ms == null || row.state === 'unknown';
+
 /** @param {MirrorRow} row */
-function progress({ copied_records: copied, lag_records: lag, lag_ms: time }) {
-  if (time == null) return none();
+function progress(row) {
+  if (isUnknown(row)) return none();
+  const { copied_records: copied, lag_records: lag } = row;
   const part = lag > 0 ? copied / (copied + lag) : 1;
   return meter(part, `${Math.floor(part * 100)} % copied`);
 }
@@ -35,8 +39,8 @@ const TOPICS = [
   { label: 'Mirror', cell: (row) => name(row.mirror) },
   { label: 'State', cell: stateOf },
   { label: 'Progress', kind: 'wide', cell: progress },
-  { label: 'Lag in records', sort: '-lag_records', kind: 'number', cell: (row) => (row.lag_ms == null ? none() : count(row.lag_records)) },
-  { label: 'Lag in time', sort: '-lag_ms', kind: 'number', cell: (row) => (row.lag_ms == null ? none() : duration(row.lag_ms)) },
+  { label: 'Lag in records', sort: '-lag_records', kind: 'number', cell: (row) => (isUnknown(row) ? none() : count(row.lag_records)) },
+  { label: 'Lag in time', sort: '-lag_ms', kind: 'number', cell: (row) => (isUnknown(row) ? none() : duration(row.lag_ms ?? 0)) },
   { label: 'Missed offsets', kind: 'number', cell: (row) => (row.missed_records ? count(row.missed_records) : none()) },
 ];
 
@@ -66,5 +70,6 @@ export default function MirrorsPage() {
     <//>
     ${all > 0 && html`<${Card} title=${groupsTitle}>
       <${Table} label="Mirrored groups" columns=${GROUPS} rows=${groups} id=${(/** @type {MirrorGroup} */ row) => row.group} />
-    <//>`}`;
+    <//>`}
+    ${rows.length > 0 && html`<p class="muted">${prose('This is what the mirror has last reported. `waymark mirror verify` asks the source.')}</p>`}`;
 }

@@ -12,6 +12,10 @@ use super::{Invocation, Printed, failure, lines};
 
 /// The time between two notes on what a promotion waits for.
 const NOTE_INTERVAL: Duration = Duration::from_secs(3);
+const PLANNED_SCOPE: &str =
+    "Not checked: schemas, users, ACLs, and groups that the mirror does not select or may not see.";
+const FORCED_SCOPE: &str =
+    "Not checked: committed offsets, share groups, transactions, schemas, users and ACLs.";
 
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct PromoteArguments {
@@ -82,7 +86,8 @@ async fn promote_by_force(given: &PromoteArguments, invocation: &Invocation<'_>)
     };
     let last = force_promotion(&admin, &names).await.map_err(failure)?;
     let result = json!({ "promoted": newly_promoted(&last), "last_known": last });
-    Ok((Exit::Done, result, lines(last.iter().map(forced))))
+    let scope = newly_promoted(&last).first().map(|_| FORCED_SCOPE.to_owned());
+    Ok((Exit::Done, result, lines(last.iter().map(forced).chain(scope))))
 }
 
 async fn promote_as_planned(given: &PromoteArguments, invocation: &Invocation<'_>) -> Printed {
@@ -99,7 +104,7 @@ async fn promote_as_planned(given: &PromoteArguments, invocation: &Invocation<'_
         }
     };
     let wait = given.wait.min(Duration::from_secs(u32::MAX.into()));
-    let Promotion { topics, grown, .. } =
+    let Promotion { topics, grown, unchecked, .. } =
         mirror.promote(&names, wait, waiting).await.map_err(failure)?;
     let promoted = newly_promoted(&topics);
     let start = "Start the producers here, and take their right to write at the source.";
@@ -110,16 +115,21 @@ async fn promote_as_planned(given: &PromoteArguments, invocation: &Invocation<'_
         )
     } else if promoted.is_empty() {
         None
-    } else if promoted.len() < topics.len() || topics.iter().any(|topic| topic.missed_records > 0) {
+    } else if promoted.len() < topics.len()
+        || !unchecked.is_empty()
+        || topics.iter().any(|topic| topic.missed_records > 0)
+    {
         Some(start.to_owned())
     } else {
         Some(format!("Nothing was lost. {start}"))
     };
-    let text = lines(topics.iter().map(planned).chain(grown.iter().cloned()).chain(closing));
+    let scope = unchecked.iter().cloned().chain([PLANNED_SCOPE.to_owned()]);
+    let notes = scope.filter(|_| !promoted.is_empty()).chain(grown.iter().cloned());
+    let text = lines(topics.iter().map(planned).chain(notes).chain(closing));
     let exit = if grown.is_empty() { Exit::Done } else { Exit::Different };
     Ok((
         exit,
-        json!({ "promoted": promoted, "last_known": topics, "grown_at_source": grown }),
+        json!({ "promoted": promoted, "last_known": topics, "grown_at_source": grown, "unchecked": unchecked }),
         text,
     ))
 }
@@ -142,9 +152,10 @@ fn forced(topic: &MirrorTopic) -> String {
     let name = &topic.name;
     let known = match topic.silent_ms {
         _ if topic.state == MirrorState::Promoted => return format!("{name} was promoted before"),
+        None if topic.state == MirrorState::Unknown => "what was copied is unknown".to_owned(),
         None => return format!("promoted {name}: nothing had been copied yet"),
         Some(silent_ms) => format!(
-            "{} records of the source were not copied, and whatever it has taken in the last {}",
+            "at least {} records of the source were not copied, and whatever it has taken in the last {}",
             topic.lag_records,
             HostCommand::span(silent_ms)
         ),

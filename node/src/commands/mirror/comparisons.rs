@@ -36,23 +36,33 @@ pub(super) async fn verify(given: &VerifyArguments, invocation: &Invocation<'_>)
     let mirror = given.source.connect(invocation).await?;
     let topics = mirror.verify(&given.names).await.map_err(failure)?;
     if topics.is_empty() {
-        let why = "nothing was compared: no topic here mirrors this source. Name promoted topics";
+        let why = "nothing was compared: no topic here mirrors this source";
         return Err(HostCommand::failure(Exit::Refused, why.to_owned()));
     }
     let is_identical = topics.iter().all(|topic| topic.differences.is_empty());
     let row = |topic: &VerifiedTopic| {
-        let verdict = if topic.differences.is_empty() { "identical" } else { "DIFFERENT" };
+        let verdict = match (topic.differences.is_empty(), topic.is_complete()) {
+            (true, true) => "identical",
+            (true, false) => "identical where compared",
+            (false, _) => "DIFFERENT",
+        };
         let counts = [topic.records.to_string(), topic.uncopied_records.to_string()];
         [topic.name.clone()].into_iter().chain(counts).chain([verdict.to_owned()]).collect()
     };
     let header = ["topic", "compared records", "not copied yet", "verdict"];
     let table = HostCommand::table(&header, topics.iter().map(row).collect());
     let differences = topics.iter().flat_map(|topic| {
-        topic.differences.iter().map(|difference| format!("topic {}: {difference}", topic.name))
+        let all = topic.differences.iter().chain(&topic.unchecked);
+        all.map(|sentence| format!("topic {}: {sentence}", topic.name))
     });
     let text = blocks([table, lines(differences)]);
     let exit = if is_identical { Exit::Done } else { Exit::Different };
-    Ok((exit, json!({ "identical": is_identical, "topics": topics }), text))
+    let is_complete = topics.iter().all(VerifiedTopic::is_complete);
+    Ok((
+        exit,
+        json!({ "identical": is_identical, "complete": is_complete, "topics": topics }),
+        text,
+    ))
 }
 
 pub(super) async fn acls(given: &AclsArguments, invocation: &Invocation<'_>) -> Printed {

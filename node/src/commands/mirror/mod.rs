@@ -83,6 +83,7 @@ pub(super) fn run(command: &MirrorCommand, matches: &ArgMatches) -> ExitCode {
 fn failure(error: MirrorError) -> Failure {
     let exit = match error {
         MirrorError::Destination(error) => return error.into(),
+        MirrorError::Partial { done, cause } => return failure(*cause).after(Some(done)),
         MirrorError::Unreachable { .. } => Exit::Unreachable,
         MirrorError::Unusable(_) => Exit::Unusable,
         _ => Exit::Refused,

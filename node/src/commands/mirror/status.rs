@@ -86,8 +86,7 @@ async fn has_last_commits(
 fn bar(topic: &MirrorTopic) -> String {
     let copied = i128::from(topic.copied_records);
     let all = copied + i128::from(topic.lag_records);
-    let has_begun = topic.lag_ms.is_some();
-    let percent = (copied * 100).checked_div(all).unwrap_or(if has_begun { 100 } else { 0 });
+    let percent = (copied * 100).checked_div(all).unwrap_or(100);
     let cells = (0..BAR_CELLS).map(|cell| if cell < percent * BAR_CELLS / 100 { '#' } else { '.' });
     format!("[{}] {percent:>3}%", String::from_iter(cells))
 }
@@ -102,15 +101,12 @@ fn topic_row(topic: &MirrorTopic) -> Vec<String> {
         MirrorState::Problem => "PROBLEM",
         _ => "UNKNOWN",
     };
-    let lag = topic.lag_ms.map_or("-".to_owned(), HostCommand::span);
-    vec![
-        topic.name.clone(),
-        topic.mirror.clone(),
-        state.to_owned(),
-        bar(topic),
-        topic.lag_records.to_string(),
-        lag,
-    ]
+    // The sums lack the partitions that have not answered, or have had no import.
+    let progress = match topic.lag_ms.filter(|_| topic.state != MirrorState::Unknown) {
+        Some(lag_ms) => [bar(topic), topic.lag_records.to_string(), HostCommand::span(lag_ms)],
+        None => ["-"; 3].map(str::to_owned),
+    };
+    [[topic.name.clone(), topic.mirror.clone(), state.to_owned()], progress].concat()
 }
 
 fn group_row(group: &MirrorGroup) -> Vec<String> {
@@ -158,5 +154,26 @@ fn text(status: &MirrorStatus) -> String {
     };
     let silent =
         status.silent_nodes.iter().map(|node| format!("node {node} has not listed its groups"));
-    blocks([topics, groups, lines(status.topics.iter().flat_map(notes).chain(silent))])
+    let age = status.topics.iter().filter_map(|topic| topic.silent_ms).max().map(|silent_ms| {
+        format!(
+            "The topics are as the mirror saw them up to {} ago, and the groups as it last copied \
+             them. `waymark mirror verify` asks the source.",
+            HostCommand::span(silent_ms)
+        )
+    });
+    blocks([topics, groups, lines(status.topics.iter().flat_map(notes).chain(silent).chain(age))])
+}
+
+#[cfg(test)]
+mod tests {
+    use waymark_proto::v1 as wire;
+
+    use super::*;
+
+    #[test]
+    fn a_topic_with_a_silent_leader_shows_no_lag_of_zero() {
+        let partitions = vec![wire::MirrorPartition { lag_ms: Some(0), ..Default::default() }];
+        let topic = wire::MirrorTopic { partition_count: 2, partitions, ..Default::default() };
+        assert_eq!(topic_row(&MirrorTopic::of(&topic))[2..], ["UNKNOWN", "-", "-", "-"]);
+    }
 }

@@ -178,6 +178,7 @@ async fn records_groups_and_a_streams_program_move_from_kafka_at_their_offsets()
     load_goes_on(&reads[0]).await;
     load.leave().await;
 
+    last_records_arrive(&guide).await;
     guide.run("verify");
     guide.run("promote");
     guide.assert_finished();
@@ -191,6 +192,16 @@ async fn records_groups_and_a_streams_program_move_from_kafka_at_their_offsets()
     assert_eq!(programs.count_words(&to, 2).await, [["1"; 10], ["2"; 10]].concat());
     assert!(cluster.run("topic describe orders").contains("2592000000"), "30 days carry over");
     assert!(!cluster.run("topic list").contains("scratch-1"));
+}
+
+/// Waits until `verify` compares all of the two topics that the guide shows.
+async fn last_records_arrive(guide: &Guide) {
+    eventually("the last records are copied", async || {
+        let mut verify = guide.shell("waymark mirror verify orders payments --config mirror.toml");
+        let printed = String::from_utf8(verify.output().unwrap().stdout).unwrap();
+        if printed.contains("where compared") { Err(printed) } else { Ok(()) }
+    })
+    .await;
 }
 
 /// Writes the guide's two files. A wrong password comes first, and is named.

@@ -10,13 +10,13 @@ use crate::running::Running;
 
 const SMALL_ENTRIES: &str = "[journal]\nfile_bytes = \"1 MiB\"\n[broker]\nentry_bytes = \"64 KiB\"";
 
-fn produce(cluster: &Cluster, topic: &str, numbers: Range<u32>) {
+pub(super) fn produce(cluster: &Cluster, topic: &str, numbers: Range<u32>) {
     let lines: String = numbers.map(|number| format!("k{number}:{number}\n")).collect();
     cluster.run_with(&format!("produce {topic} --key-separator :"), &lines);
 }
 
 /// Returns the partition, the offset, the key and the value of each record.
-fn records(cluster: &Cluster, topic: &str) -> Vec<String> {
+pub(super) fn records(cluster: &Cluster, topic: &str) -> Vec<String> {
     let printed = cluster.run(&format!("consume {topic} -e -f %p@%o:%k:%v\\n"));
     let mut records: Vec<String> = printed.lines().map(str::to_owned).collect();
     records.sort_unstable();
@@ -36,7 +36,7 @@ async fn two_clusters() -> (Cluster, Cluster) {
     (main, Cluster::start_for_kafka("").await)
 }
 
-fn start_mirror(from: &Cluster, to: &Cluster) -> Running {
+pub(super) fn start_mirror(from: &Cluster, to: &Cluster) -> Running {
     Running::start(to, &format!("mirror run --from {}", from.kafka_addresses()))
 }
 
@@ -157,6 +157,8 @@ async fn a_record_that_is_too_large_stops_its_partition_until_it_is_skipped() {
     let _mirror = start_mirror(&main, &standby);
     status_shows(&standby, "waymark mirror skip logs/0 --to 6").await;
     assert_eq!(records(&standby, "logs").len(), 5);
+    let verify = format!("mirror verify logs --from {}", main.kafka_addresses());
+    assert_eq!(waymark(&standby, &verify, "").status.code(), Some(4));
     for wrong in ["logs/0 --to 5", "logs/0 --to 11", "orders/0 --to 1"] {
         assert!(standby.fail(&format!("mirror skip {wrong}")).contains("nothing was skipped"));
     }
