@@ -183,3 +183,17 @@ test('a difference has each changed line once, and a mark for each gap', () => {
   assert.equal(written('', 'a'), '+a');
   assert.equal(difference(Array(5000).fill('a'), Array(5000).fill('b')).length, 10000);
 });
+
+test('a record that is edited and produced again keeps the branch of its union', async () => {
+  await cluster.run('topic create till');
+  await register('till-value', JSON.stringify(['Deposit', 'Withdrawal'].map((name) => ({ type: 'record', name, fields: [{ name: 'cents', type: 'int' }] }))));
+  await cluster.run('produce till --schema till-value', '{"Withdrawal":{"cents":1}}');
+  const tab = await open(`${cluster.url()}#/topic?name=till&record=0:0`);
+  await sees(tab.getByRole('dialog'), 'till-value v1');
+  const again = await dialogOf(tab, 'Produce again', { Value: '{"cents":2}' });
+  await cluster.shell(await copiedCommand(tab, again));
+  await button(again, 'Produce').click();
+  await sees(tab, 'till/0, offset 2');
+  const stored = (await cluster.run('consume till -e --value-as hex')).trim().split('\n');
+  assert.deepEqual(stored.map((hex) => hex.slice(10)), ['0202', '0204', '0204']);
+});
