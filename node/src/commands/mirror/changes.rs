@@ -155,7 +155,7 @@ fn forced(topic: &MirrorTopic) -> String {
         None if topic.state == MirrorState::Unknown => "what was copied is unknown".to_owned(),
         None => return format!("promoted {name}: nothing had been copied yet"),
         Some(silent_ms) => format!(
-            "at least {} records of the source were not copied, and whatever it has taken in the last {}",
+            "{} records of the source were not copied, and whatever it has taken in the last {}",
             topic.lag_records,
             HostCommand::span(silent_ms)
         ),
