@@ -12,6 +12,14 @@ use crate::source::{FetchFrom, SourceFetchLimits, SourceTopic};
 
 /// The stored bytes of one read. Decompressed, they may be many times more.
 const READ_BYTES: i32 = 512 << 10;
+/// A read ends once its records take this much memory.
+const DECODED_BYTES: usize = 32 << 20;
+
+fn memory_of(record: &PlainRecord) -> usize {
+    let headers = record.headers.iter().flat_map(|(key, value)| value.iter().chain([key]));
+    let parts = record.key.iter().chain(&record.value).chain(headers);
+    size_of::<PlainRecord>() + parts.map(|part| size_of_val(part) + part.len()).sum::<usize>()
+}
 
 /// Returns the records of one read from an offset on, with the offset of the next read.
 pub(crate) async fn read_source(
@@ -29,6 +37,7 @@ pub(crate) async fn read_source(
     let limits = SourceFetchLimits { wait, partition_bytes: bytes, bytes };
     let fetched = mirror.source.fetch(&leader.address, &[position], limits).await?;
     let (mut records, mut next) = (Vec::new(), offset);
+    let mut memory = 0;
     for batch in fetched.into_iter().next().transpose()?.into_iter().flat_map(SourceBatches::of) {
         let unreadable = || {
             MirrorError::Refused(format!(
@@ -37,11 +46,16 @@ pub(crate) async fn read_source(
         };
         let batch = batch.map_err(|_| unreadable())?;
         if !batch.is_dropped {
-            records.extend(decode(batch.batch.whole.clone()).map_err(|_| unreadable())?);
+            let mut decoded = decode(batch.batch.whole.clone()).map_err(|_| unreadable())?;
+            decoded.retain(|record| record.offset >= offset);
+            memory += decoded.iter().map(memory_of).sum::<usize>();
+            records.append(&mut decoded);
         }
         next = next.max(batch.batch.last_offset() + 1);
+        if memory >= DECODED_BYTES {
+            break;
+        }
     }
-    records.retain(|record| record.offset >= offset);
     Ok((records, next))
 }
 
@@ -54,14 +68,20 @@ pub(crate) async fn read_destination(
 ) -> Result<(Vec<PlainRecord>, i64)> {
     let mut read = mirror.admin.read_records(at, offset, bytes).await?;
     let mut records = Vec::new();
+    let mut memory = 0;
     while let Some(record) = read.next_record()? {
-        records.push(PlainRecord {
+        if memory >= DECODED_BYTES {
+            return Ok((records, record.offset));
+        }
+        let record = PlainRecord {
             key: record.key,
             value: record.value,
             headers: record.headers.into_iter().map(|header| (header.key, header.value)).collect(),
             timestamp_ms: record.timestamp_ms,
             offset: record.offset,
-        });
+        };
+        memory += memory_of(&record);
+        records.push(record);
     }
     Ok((records, read.next_offset))
 }

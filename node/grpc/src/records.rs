@@ -28,7 +28,7 @@ use super::budget::{MessageSender, response_stream};
 use super::call::CallContext;
 use super::convert::fields::{count, optional, or_default};
 use super::convert::records::{
-    MAX_RECORDS, Page, append_head, by_partition, compression, page, plain, producer, unreadable,
+    MAX_RECORDS, Page, append_head, by_partition, compression, page, plain, producer,
 };
 use super::convert::topics::topic_ref;
 use super::fan_out::ask_leaders;
@@ -260,11 +260,10 @@ impl Api {
                 continue;
             }
             let Batches { bytes, next_offset: next, marks: seen, .. } = read;
-            let records = {
+            let (records, next_offset) = {
                 let _turn = self.codec.acquire().await;
-                batch::decode(bytes.join()).map_err(|error| unreadable(&error))?
+                page(bytes.join(), offset, next, limits)?
             };
-            let (records, next_offset) = page(records, offset, next, limits);
             let mut answer = v1::ReadResponse {
                 topic: Some(topic_ref(topic)),
                 partition: Some(at.partition.0),

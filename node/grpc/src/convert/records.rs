@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use waymark_proto::batch::{BadBatch, Compression, PlainRecord, ProducerStamp};
+use waymark_proto::batch::header::ReceivedBatch;
+use waymark_proto::batch::{self, BadBatch, Compression, PlainRecord, ProducerStamp};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::partitioner::partition_for_key;
 use waymark_proto::v1;
@@ -15,6 +16,8 @@ use crate::refusal::{invalid, missing, refuse, too_large};
 pub(crate) const MAX_RECORDS: usize = 10_000;
 /// Maximum bytes of keys, values and headers per append.
 const MAX_BYTES: usize = 4 << 20;
+/// A page takes no record beyond this many headers, since even empty ones take memory.
+const MAX_PAGE_HEADERS: usize = 250_000;
 
 /// Parses the requested codec.
 pub(crate) fn compression(asked: i32) -> Result<Compression, Failure> {
@@ -134,26 +137,49 @@ pub(crate) struct Page {
     pub(crate) bytes: usize,
 }
 
+/// Takes the first of the batches, and decodes it.
+pub(crate) fn next_batch(batches: &mut Bytes) -> Result<Vec<PlainRecord>, BadBatch> {
+    batch::decode(ReceivedBatch::split_from(batches, false)?.whole)
+}
+
 /// Returns the records from `offset` on that fit the page, and the offset to continue from: after
-/// the last returned record, or `next` if all fit.
+/// the last returned record, or `next` if all fit. Decodes only the batches that it needs, since a
+/// few stored bytes may hold any amount of records.
 pub(crate) fn page(
-    records: Vec<PlainRecord>,
+    mut batches: Bytes,
     offset: i64,
     next: i64,
     page: Page,
-) -> (Vec<v1::LogRecord>, i64) {
-    let (mut out, mut bytes) = (Vec::new(), 0usize);
-    for record in records.into_iter().filter(|record| record.offset >= offset) {
-        let record = log_record(record);
-        let size = size(&record);
-        let full = out.len() >= page.records || bytes + size > page.bytes;
-        if full && !out.is_empty() {
-            return (out, record.offset.unwrap_or(next));
+) -> Result<(Vec<v1::LogRecord>, i64), Failure> {
+    let mut out = Vec::new();
+    let mut bytes = 0;
+    let mut headers = 0;
+    let mut after_last = offset;
+    while !batches.is_empty() {
+        if out.len() >= page.records.max(1) {
+            return Ok((out, after_last));
         }
-        bytes += size;
-        out.push(record);
+        let records = match next_batch(&mut batches) {
+            Ok(records) => records,
+            Err(error) if out.is_empty() => return Err(unreadable(&error)),
+            // The read that begins at this batch reports it.
+            Err(_) => return Ok((out, after_last)),
+        };
+        for record in records.into_iter().filter(|record| record.offset >= offset) {
+            let own_offset = record.offset;
+            let record = log_record(record);
+            bytes += size(&record);
+            headers += record.headers.len();
+            let is_full =
+                out.len() >= page.records || bytes > page.bytes || headers > MAX_PAGE_HEADERS;
+            if is_full && !out.is_empty() {
+                return Ok((out, own_offset));
+            }
+            after_last = own_offset.saturating_add(1);
+            out.push(record);
+        }
     }
-    (out, next)
+    Ok((out, next))
 }
 
 #[cfg(test)]
@@ -186,20 +212,45 @@ mod tests {
         );
     }
 
+    /// Returns compressed batches from offset 0 on, each with two values of this size.
+    fn stored(batches: i64, value_bytes: usize) -> Bytes {
+        let record =
+            PlainRecord { value: Some(vec![7; value_bytes].into()), ..PlainRecord::default() };
+        let one = batch::encode(&[record.clone(), record], Compression::Zstd, None).unwrap();
+        (0..batches)
+            .flat_map(|number| [&(2 * number).to_be_bytes()[..], &one[8..]].concat())
+            .collect()
+    }
+
+    /// Returns the number of records in a page and its next offset, which is 1,000 if all fit.
+    fn paged(batches: &Bytes, offset: i64, records: usize, bytes: usize) -> (usize, i64) {
+        let (found, next) = page(batches.clone(), offset, 1_000, Page { records, bytes }).unwrap();
+        (found.len(), next)
+    }
+
     #[test]
     fn a_page_begins_at_the_offset_asked_for_and_ends_at_its_limits() {
-        let stored = |offset| PlainRecord {
-            value: Some(Bytes::from_static(b"12345")),
-            offset,
-            ..PlainRecord::default()
-        };
-        let records: Vec<_> = (10..20).map(stored).collect();
-        let (all, next) = page(records.clone(), 15, 20, Page { records: 100, bytes: 1_000 });
-        assert_eq!((all.len(), next), (5, 20));
-        let (two, next) = page(records.clone(), 15, 20, Page { records: 2, bytes: 1_000 });
-        assert_eq!((two.len(), next), (2, 17));
-        let (one, next) = page(records, 15, 20, Page { records: 100, bytes: 1 });
-        assert_eq!((one.len(), next), (1, 16), "one record is always returned");
+        let batches = stored(5, 5);
+        assert_eq!(paged(&batches, 5, 100, 1_000), (5, 1_000));
+        assert_eq!(paged(&batches, 5, 2, 1_000), (2, 7));
+        assert_eq!(paged(&batches, 5, 3, 1_000), (3, 8));
+        assert_eq!(paged(&batches, 5, 100, 1), (1, 6), "one record is always returned");
+    }
+
+    #[test]
+    fn a_page_is_read_from_batches_that_are_too_large_to_decode_together() {
+        let batches = stored(300, 500_000);
+        assert_eq!(paged(&batches, 0, 1, 1 << 20), (1, 1));
+        assert_eq!(paged(&batches, 1, 500, 1 << 20), (2, 3));
+    }
+
+    #[test]
+    fn a_batch_that_cannot_be_decoded_fails_only_the_page_that_begins_there() {
+        let mut batches = stored(2, 5);
+        batches.truncate(batches.len() - 1);
+        assert_eq!(paged(&batches, 0, 100, 1_000), (2, 2));
+        let failure = page(batches, 2, 4, Page { records: 100, bytes: 1_000 }).unwrap_err();
+        assert_eq!(failure.code, FailureCode::CorruptBatch);
     }
 
     #[test]

@@ -6,14 +6,13 @@ use prost::Message as _;
 use waymark_node_broker::share::{
     AcknowledgeKind, AcknowledgedRange, AcquiredRange, AcquiredRecords,
 };
-use waymark_proto::batch::header::ReceivedBatch;
-use waymark_proto::batch::{self, BadBatch, PlainRecord};
+use waymark_proto::batch::PlainRecord;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::v1;
 
 use crate::convert::fetch::limit_too_small;
-use crate::convert::records::{log_record, unreadable};
+use crate::convert::records::{log_record, next_batch, unreadable};
 use crate::convert::shares::ReceiveLimits;
 
 /// Room for the numbers of a response.
@@ -206,10 +205,6 @@ impl PartitionLocks {
     }
 }
 
-fn next_batch(batches: &mut Bytes) -> Result<Vec<PlainRecord>, BadBatch> {
-    batch::decode(ReceivedBatch::split_from(batches, false)?.whole)
-}
-
 /// Returns the delivery count of an offset, if that is locked.
 fn delivery_count(ranges: &[AcquiredRange], offset: i64) -> Option<i32> {
     let range = ranges.get(ranges.partition_point(|range| range.offsets.end <= offset))?;
@@ -227,7 +222,7 @@ mod tests {
     use std::ops::Range;
     use std::time::Duration;
 
-    use waymark_proto::batch::Compression;
+    use waymark_proto::batch::{self, Compression};
 
     use super::*;
 
