@@ -10,10 +10,11 @@ use super::availability::{ShareView, push_range};
 use super::calls::{AcquireMode, AcquiredRange, AcquiredRecords, ShareFetch, ShareMember};
 use super::leader::ShareLeader;
 use super::locks::Claim;
-use super::reads::{SCAN_BYTES, ShareRead};
+use super::reads::{SCAN_BYTES, ShareRead, ShareReadError};
 use super::settings::GroupSettings;
 use super::settlements::settle;
 use crate::BrokerCore;
+use crate::partition_log::Patience;
 use crate::refusal::no_leader;
 
 /// The most reads in one turn, since other fetches wait for it.
@@ -96,11 +97,30 @@ impl ReservedRecords {
         leader: &Arc<ShareLeader>,
         member: &ShareMember,
         room: &mut ResponseRoom,
-    ) -> Result<Option<Self>, Failure> {
-        let settings = leader.settings(core)?;
+    ) -> Result<Option<Self>, ShareReadError> {
         let epoch = leader.view(core, |view| view.share.epoch)?;
         let mut reserved =
             Self { leader: Arc::clone(leader), epoch, records: AcquiredRecords::default() };
+        let outcome = reserved.fill(core, leader, member, room).await;
+        let has_records = !reserved.records.ranges.is_empty();
+        match outcome {
+            Err(ShareReadError::Loading(_)) if has_records => Ok(Some(reserved)),
+            outcome => outcome.map(|()| has_records.then_some(reserved)),
+        }
+    }
+
+    /// Never waits for the bucket, since the fetch has other partitions to serve.
+    async fn fill(
+        &mut self,
+        core: &Arc<BrokerCore>,
+        leader: &Arc<ShareLeader>,
+        member: &ShareMember,
+        room: &mut ResponseRoom,
+    ) -> Result<(), ShareReadError> {
+        let settings = leader.settings(core)?;
+        let read_at_once = |wanted, bytes| {
+            ShareRead::of(core, leader, wanted, settings.isolation, bytes, Patience::None)
+        };
         let mut rest = 0..i64::MAX;
         for step in 0..READS_PER_TURN {
             let available =
@@ -108,29 +128,27 @@ impl ReservedRecords {
             let wanted = offsets_to_read(&available.ranges, &settings);
             if let Some(offset) = available.unread_key.filter(|_| step == 0 || wanted.is_none()) {
                 let wanted = offset..offset.saturating_add(KEYS_PER_READ);
-                let read =
-                    ShareRead::of(core, leader, wanted.clone(), settings.isolation, SCAN_BYTES)
-                        .await?;
+                let read = read_at_once(wanted.clone(), SCAN_BYTES).await?;
                 let (offsets, keys) = core.env.compute.run(move || read.keys(&wanted)).await;
                 leader.view(core, |view| view.learn_keys(&offsets, &keys))?;
                 continue;
             }
             let Some(wanted) = wanted else { break };
-            let read = ShareRead::of(core, leader, wanted, settings.isolation, room.bytes).await?;
+            let read = read_at_once(wanted, room.bytes).await?;
             let (read, gaps) = read.with_gaps(core).await;
             rest.start = read.offsets.end;
             settle(core, leader, |view| {
-                reserved.check_epoch(view)?;
+                self.check_epoch(view)?;
                 let finished = view.finish_gaps(&gaps);
                 view.locks.begin_settling(&finished);
-                reserved.add(view, member, read, room);
+                self.add(view, member, read, room);
                 Ok(finished)
             })?;
             if room.is_used_up() {
                 break;
             }
         }
-        Ok(Some(reserved).filter(|reserved| !reserved.records.ranges.is_empty()))
+        Ok(())
     }
 
     fn check_epoch(&self, view: &ShareView<'_>) -> Result<(), Failure> {

@@ -12,12 +12,14 @@ use tokio::sync::MutexGuard;
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout_at};
 use waymark_node_base::mutants;
+use waymark_node_storage::bundles::DownloadId;
 use waymark_proto::failure::Failure;
 
 use super::ShareGroups;
 use super::acquire::{ReservedRecords, ResponseRoom};
 use super::calls::{ByteLimit, FetchedShares, ShareFetch, ShareMember};
 use super::leader::ShareLeader;
+use super::reads::ShareReadError;
 use crate::BrokerCore;
 
 /// Even a fetch that does not wait for records waits this long for its turn.
@@ -67,12 +69,17 @@ impl ShareGroups {
     }
 }
 
-/// Returns the leader's turn once it has something for the member.
+/// Returns the leader's turn once it has something for the member, and the download that its
+/// last read has missed is over.
 async fn until_available<'a>(
     core: &BrokerCore,
     leader: &'a ShareLeader,
     member: &ShareMember,
+    download: Option<DownloadId>,
 ) -> Result<FetchTurn<'a>, Failure> {
+    if let Some((download, store)) = download.zip(core.consensus.bundles()) {
+        store.until_ended(download).await;
+    }
     let mut turn = Some(leader.turn.lock().await);
     let waiter = core.notifier.wait(leader.shard.id(), leader.key.at);
     loop {
@@ -107,9 +114,11 @@ async fn reserve(
     let soon = Instant::now() + SHORTEST_WAIT;
     let until = if failed.is_empty() { fetch.wait_until.max(soon) } else { soon };
     let mut reserved = Vec::new();
+    let mut downloads = BTreeMap::new();
     loop {
         let wait = |position: usize| {
-            until_available(core, &leaders[position], &fetch.member)
+            let leader = &leaders[position];
+            until_available(core, leader, &fetch.member, downloads.get(&leader.key.at).copied())
                 .map(move |turn| (position, turn))
         };
         let mut waits: FuturesUnordered<_> = (0..leaders.len()).map(wait).collect();
@@ -119,7 +128,7 @@ async fn reserve(
         let mut first_turn = Some(turn);
         for leader in leaders[first..].iter().chain(&leaders[..first]) {
             let outcome = match first_turn.take().or_else(|| leader.turn.try_lock().ok().map(Ok)) {
-                Some(Err(failure)) => Err(failure),
+                Some(Err(failure)) => Err(failure.into()),
                 _ if room.is_used_up() => return reserved,
                 Some(Ok(_turn)) => {
                     ReservedRecords::of(core, leader, &fetch.member, &mut room).await
@@ -128,7 +137,12 @@ async fn reserve(
             };
             match outcome {
                 Ok(records) => reserved.extend(records),
-                Err(failure) => drop(failed.insert(leader.key.at, Err(failure))),
+                Err(ShareReadError::Loading(download)) => {
+                    downloads.insert(leader.key.at, download);
+                }
+                Err(ShareReadError::Failed(failure)) => {
+                    drop(failed.insert(leader.key.at, Err(failure)))
+                }
             }
         }
         if !reserved.is_empty() || !failed.is_empty() || Instant::now() >= until {

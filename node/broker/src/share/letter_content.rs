@@ -12,7 +12,6 @@ use waymark_proto::failure::Failure;
 use super::leader::ShareLeader;
 use super::reads::ShareRead;
 use crate::BrokerCore;
-use crate::logs::Isolation;
 
 /// A batch takes no further letter beyond this size.
 const BATCH_BYTES: usize = 512 << 10;
@@ -112,9 +111,7 @@ impl LetterWriter<'_> {
         offset: i64,
         dead: &[(i64, Unfinished)],
     ) -> Result<(i64, BTreeMap<i64, PlainRecord>), Failure> {
-        let read =
-            ShareRead::of(self.core, self.leader, offset..offset + 1, Isolation::Uncommitted, 1)
-                .await?;
+        let read = ShareRead::batch_at(self.core, self.leader, offset).await?;
         let wanted: Vec<i64> = dead.iter().map(|(offset, _)| *offset).collect();
         let decode = move || {
             let records = read

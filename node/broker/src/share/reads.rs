@@ -6,6 +6,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use rangemap::RangeSet;
 use waymark_node_state::share::intersection;
+use waymark_node_storage::bundles::DownloadId;
+use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::batch::UnpackedBatch;
 use waymark_proto::batch::header::ReceivedBatch;
 use waymark_proto::failure::Failure;
@@ -41,6 +43,20 @@ impl VisibleBatch {
     }
 }
 
+/// Why a read has no result.
+#[derive(Debug)]
+pub(super) enum ShareReadError {
+    /// Its records are in the bucket. It can be repeated after this download.
+    Loading(DownloadId),
+    Failed(Failure),
+}
+
+impl From<Failure> for ShareReadError {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
 /// All records of a range of offsets.
 #[derive(Debug)]
 pub(super) struct ShareRead {
@@ -50,6 +66,20 @@ pub(super) struct ShareRead {
 }
 
 impl ShareRead {
+    /// Reads the batch at an offset, and waits a short time for the bucket.
+    pub(super) async fn batch_at(
+        core: &BrokerCore,
+        leader: &ShareLeader,
+        offset: i64,
+    ) -> Result<Self, Failure> {
+        let read =
+            Self::of(core, leader, offset..offset + 1, Isolation::Uncommitted, 1, Patience::Short);
+        read.await.map_err(|error| match error {
+            ShareReadError::Loading(download) => unread(&StoreError::Loading(download)),
+            ShareReadError::Failed(failure) => failure,
+        })
+    }
+
     /// Reads the first of the wanted offsets, which the isolation must let the group see.
     pub(super) async fn of(
         core: &BrokerCore,
@@ -57,7 +87,8 @@ impl ShareRead {
         wanted: Range<i64>,
         isolation: Isolation,
         max_bytes: usize,
-    ) -> Result<Self, Failure> {
+        patience: Patience,
+    ) -> Result<Self, ShareReadError> {
         let at = leader.key.at;
         let marks = || {
             leader
@@ -80,11 +111,11 @@ impl ShareRead {
             view,
         };
         let up_to = Watermarks { high_watermark: end, last_stable_offset: end, ..whole_log };
-        let mut read = core.read_stored(&leader.shard, &from, up_to, Patience::Short).await;
+        let mut read = core.read_stored(&leader.shard, &from, up_to, patience).await;
         if matches!(read, Ok(None)) {
             // Compaction may have removed millions of offsets, so find the end of the gap.
             from.max_bytes = 1;
-            read = core.read_stored(&leader.shard, &from, whole_log, Patience::Short).await;
+            read = core.read_stored(&leader.shard, &from, whole_log, patience).await;
         }
         let log_start = marks()?.log_start;
         match read {
@@ -92,7 +123,8 @@ impl ShareRead {
             _ if offset < log_start => Ok(Self { offsets: offset..log_start, batches: Vec::new() }),
             Ok(Some(read)) => Ok(Self::from_batches(offset, read)),
             Ok(None) => Ok(Self { offsets: offset..log_end.max(offset), batches: Vec::new() }),
-            Err(error) => Err(unread(&error)),
+            Err(StoreError::Loading(download)) => Err(ShareReadError::Loading(download)),
+            Err(error) => Err(unread(&error).into()),
         }
     }
 

@@ -18,7 +18,6 @@ use super::reads::ShareRead;
 use super::settlements::enqueue;
 use crate::BrokerCore;
 use crate::admin::ConfigOperation;
-use crate::logs::Isolation;
 use crate::refusal::failure;
 
 impl ShareGroups {
@@ -116,8 +115,7 @@ async fn compacted_among(
     let mut compacted = BTreeSet::new();
     for offset in offsets {
         if unread.contains(offset) {
-            let read =
-                ShareRead::of(core, leader, *offset..offset + 1, Isolation::Uncommitted, 1).await?;
+            let read = ShareRead::batch_at(core, leader, *offset).await?;
             unread.start = read.offsets.end;
             for gap in read.with_gaps(core).await.1 {
                 let from_there = &offsets[offsets.partition_point(|offset| *offset < gap.start)..];

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use waymark_node_state::share::{ShareEntry, ShareKey, ShareOpening, ShareReport, ShareStart};
 use waymark_node_state::{Command, Reply};
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::ShardId;
+use waymark_proto::ids::{ShardId, TopicPartition};
 
 use super::calls::ShareMember;
 use super::leader::ShareLeader;
@@ -21,6 +21,7 @@ use super::start_offsets::{ITEMS_PER_ENTRY, open_shares};
 use super::{PROPOSAL_TIME, ShareGroups};
 use crate::BrokerCore;
 use crate::admin::{OffsetAdmin as _, OffsetSpec};
+use crate::logs::Isolation;
 use crate::refusal::{failure, no_leader, unexpected};
 
 /// A share partition without a fetch for this long asks its group before it serves again.
@@ -31,6 +32,8 @@ const REPORT_SECONDS: u32 = 5;
 const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(3_600);
 /// A leader that knows this many members forgets them all, which costs each a report.
 const MOST_KNOWN_MEMBERS: usize = 2_000;
+/// How long a fetch waits for the searches by time in all its partitions.
+const SEARCH_TIME: Duration = Duration::from_secs(1);
 
 type Unopened = BTreeMap<ShareKey, Failure>;
 
@@ -116,6 +119,26 @@ impl ShareGroups {
         unopened
     }
 
+    /// Finds the first offset from a time on. A search that waits for the bucket holds up no other
+    /// partition for long. It goes on until the bucket's timeout, and fills the cache for the next.
+    async fn search(
+        &self,
+        at: TopicPartition,
+        time_ms: i64,
+        isolation: Isolation,
+    ) -> Result<Option<i64>, Failure> {
+        let broker = self.0.clone();
+        let search = tokio::spawn(async move {
+            broker.find_offset(at, OffsetSpec::AtTime(time_ms), isolation, None).await
+        });
+        match timeout(SEARCH_TIME, search).await {
+            Ok(Ok(found)) => Ok(found?.offset),
+            _ => {
+                Err(no_leader("the search for the group's first offset has not ended: fetch again"))
+            }
+        }
+    }
+
     /// Returns a share partition's report, and the shard of its group.
     async fn prepare(
         &self,
@@ -141,7 +164,11 @@ impl ShareGroups {
                 ShareOffsetReset::ByDuration(age) => {
                     let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
                     let time_ms = core.env.clock.now_ms().saturating_sub(age_ms).max(0);
-                    find(OffsetSpec::AtTime(time_ms)).await?.offset.or(end)
+                    match self.search(leader.key.at, time_ms, settings.isolation).await {
+                        // The group has most likely started here, and then needs no proposal.
+                        Err(_) if leader.start().is_some() => None,
+                        found => found?.or(end),
+                    }
                 }
             };
         }
