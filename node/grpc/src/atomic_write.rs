@@ -68,6 +68,7 @@ impl AtomicWriteService for Api {
             committed: receipts.is_ok(),
             receipts: receipts.iter().flatten().copied().map(receipt).collect(),
             next: on_wire(next),
+            continue_with_next: receipts.is_err(),
             throttle_ms: throttle_ms(self.guard.charge(Rate::Produce, bytes)),
             failure: receipts.err().map(Failure::into),
         }))

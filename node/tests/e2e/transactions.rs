@@ -6,7 +6,7 @@ use waymark_client::{Client, ConsumerConfig, ErrorClass, ErrorCode, OffsetReset,
 use waymark_proto::batch::{Compression, PlainRecord, encode};
 use waymark_proto::v1::{self, atomic_write_service_client::AtomicWriteServiceClient};
 
-use crate::cluster::{Cluster, TOPIC, assert_replicas_identical, eventually};
+use crate::cluster::{Cluster, Program, TOPIC, assert_replicas_identical, eventually};
 
 /// Leaves an aborted record in the first partition of the topic: the write's condition fails.
 pub(crate) async fn write_and_abort(cluster: &Cluster, client: &Client, value: &'static str) {
@@ -130,4 +130,43 @@ async fn a_coordinator_at_its_limit_takes_a_new_id_once_an_old_one_has_expired()
     })
     .await;
     first.write().records([record("later")]).commit().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_aborted_write_and_its_retry_both_tell_the_caller_to_go_on_with_the_next_identity() {
+    let cluster = Cluster::of_size(1, Program::Current, "").begin().await;
+    cluster.run(&format!("topic create {TOPIC} --partitions 1"));
+    let service = || AtomicWriteServiceClient::new(cluster.connect(1));
+    let init = v1::InitWriterRequest { writer: "billing-1".to_owned(), known: None };
+    let given = eventually("the name is taken", async || service().init(init.clone()).await).await;
+    let write = async |identity, expected_offset| {
+        let topic = Some(v1::TopicRef { name: TOPIC.to_owned(), ..Default::default() });
+        let offset = v1::OffsetCommit {
+            topic,
+            partition: Some(0),
+            offset: Some(0),
+            expected_offset,
+            ..Default::default()
+        };
+        let request = v1::AtomicWriteRequest {
+            writer: init.writer.clone(),
+            identity,
+            group_id: "billing".to_owned(),
+            offsets: vec![offset],
+            ..Default::default()
+        };
+        eventually("the write ends", async || service().write(request.clone()).await)
+            .await
+            .into_inner()
+    };
+    let identity = given.into_inner().identity;
+    let first = write(identity, Some(1)).await;
+    let retry = write(identity, Some(1)).await;
+    for answer in [&first, &retry] {
+        assert!(answer.continue_with_next && answer.next == first.next, "{answer:?}");
+        assert!(answer.failure.as_ref().unwrap().message.contains("`next`"), "{answer:?}");
+    }
+    assert_eq!(retry.failure.unwrap().code(), ErrorCode::CoordinatorLoading);
+    let next = write(retry.next, None).await;
+    assert!(next.committed && !next.continue_with_next, "{next:?}");
 }

@@ -47,6 +47,14 @@ fn checksum(AtomicRequest { batches, offsets, .. }: &AtomicRequest) -> u32 {
     items.fold(of_batches, |crc, item| add(crc, item.at, &item.offset.to_be_bytes()))
 }
 
+/// The class of an abort's cause may ask for a retry, but the same identity gets the same outcome.
+fn with_way_forward(mut cause: Failure) -> Failure {
+    cause.message.push_str(
+        "; nothing is committed, and this identity is used up: go on with the answer's `next`",
+    );
+    cause
+}
+
 impl BrokerCore {
     pub(super) async fn write_atomically(
         &self,
@@ -76,7 +84,8 @@ impl BrokerCore {
                 outcome => outcome,
             }
         };
-        when_free(deadline, attempt).await
+        let outcome = when_free(deadline, attempt).await?;
+        Ok(AtomicOutcome { receipts: outcome.receipts.map_err(with_way_forward), ..outcome })
     }
 
     /// Returns the outcome of the write that the request's identity has made, if it has.
