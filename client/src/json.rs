@@ -72,7 +72,7 @@ pub fn row(lag: &PartitionLag) -> PartitionRow {
 /// The total lag of a group.
 #[derive(Debug, Serialize)]
 pub struct Totals {
-    /// The sum over the partitions whose lag is known; null if hidden ones leave none.
+    /// The sum over the partitions whose lag is known; null in place of a 0 that is not certain.
     pub(crate) lag: Option<i64>,
     pub(crate) lag_ms: Option<i64>,
     pub(crate) catching_up_per_second: Option<f64>,
@@ -88,7 +88,7 @@ pub struct Totals {
 }
 
 fn totals(lag: &GroupLag) -> Totals {
-    let is_known = lag.hidden() == 0 || lag.unknown() < lag.partitions.len();
+    let is_known = lag.records > 0 || lag.unknown() == 0 && !lag.partitions.is_empty();
     Totals {
         lag: is_known.then_some(lag.records),
         lag_ms: is_known.then(|| millis(lag.behind)),

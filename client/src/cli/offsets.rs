@@ -148,11 +148,22 @@ struct CommittedOffsetRow {
     metadata: Option<String>,
 }
 
+/// A partition of the group's topics in which it has no offset.
+#[derive(Debug, Serialize)]
+struct UncommittedRow {
+    topic: String,
+    partition: i32,
+    latest: Option<i64>,
+    lag: Option<i64>,
+}
+
 #[derive(Debug, Serialize)]
 struct GroupOffsets {
     group: String,
     offsets: Vec<CommittedOffsetRow>,
-    /// Absent where the lag of a partition is not known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    uncommitted: Vec<UncommittedRow>,
+    /// Absent where the lag of a partition is not known, and without any partition.
     total_lag: Option<i64>,
     /// The partitions of topics that the caller may not describe. They have no row.
     hidden_partitions: usize,
@@ -172,15 +183,15 @@ async fn show(
     let of_all_topics = lag.as_ref().filter(|_| arguments.topic.is_none());
     let hidden_partitions = of_all_topics.map_or(0, |lag| lag.hidden());
     let lags = lag.into_iter().flat_map(|lag| lag.partitions);
-    let lags: BTreeMap<TopicPartition, PartitionLag> =
+    let mut lags: BTreeMap<TopicPartition, PartitionLag> =
         lags.map(|lag| (lag.at.clone(), lag)).collect();
     let shown_offset = |offset: GroupOffset| {
-        let lag = lags.get(&offset.at);
+        let lag = lags.remove(&offset.at);
         CommittedOffsetRow {
             topic: offset.at.topic.to_string(),
             partition: offset.at.partition,
             committed: offset.position.offset,
-            latest: lag.and_then(|lag| lag.high_watermark),
+            latest: lag.as_ref().and_then(|lag| lag.high_watermark),
             lag: lag.and_then(|lag| lag.records),
             commit_time_ms: offset.commit_time_ms,
             metadata: offset.position.metadata,
@@ -188,9 +199,19 @@ async fn show(
     };
     let mut offsets: Vec<CommittedOffsetRow> = committed.into_iter().map(shown_offset).collect();
     offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-    let total_lag: Option<i64> = offsets.iter().map(|offset| offset.lag).sum();
+    let others = lags.into_values().filter(|lag| wanted(&lag.at) && !lag.is_hidden());
+    let others = others.map(|lag| UncommittedRow {
+        topic: lag.at.topic.to_string(),
+        partition: lag.at.partition,
+        latest: lag.high_watermark,
+        lag: lag.records,
+    });
+    let uncommitted: Vec<UncommittedRow> = others.collect();
+    let each = offsets.iter().map(|row| row.lag).chain(uncommitted.iter().map(|row| row.lag));
+    let total_lag = each.reduce(|sum, lag| Some(sum? + lag?)).flatten();
     let total_lag = total_lag.filter(|_| hidden_partitions == 0);
-    let reported = GroupOffsets { group: arguments.group, offsets, total_lag, hidden_partitions };
+    let reported =
+        GroupOffsets { group: arguments.group, offsets, uncommitted, total_lag, hidden_partitions };
     context.out.either(&reported, shown)?;
     Ok(Exit::Done)
 }
@@ -214,6 +235,10 @@ fn shown(reported: &GroupOffsets) -> String {
             rfc3339(offset.commit_time_ms),
             or_dash(offset.metadata.as_ref()),
         ]);
+    }
+    for row in &reported.uncommitted {
+        let numbers = [Some(row.partition.into()), None, row.latest, row.lag, None, None];
+        lines.add_row([vec![row.topic.clone()], numbers.map(or_dash).into()].concat());
     }
     format!(
         "group {}  lag {}\n{}",

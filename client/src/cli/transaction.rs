@@ -88,6 +88,14 @@ fn groups(it: &TransactionDescription) -> String {
     or_dash(Some(it.groups.join(", ")).filter(|all| !all.is_empty()))
 }
 
+fn empty_list(all: bool, silent_nodes: &[i32]) -> &'static str {
+    match silent_nodes {
+        [] if all => "no transactional ids",
+        [] => "no transaction is open",
+        _ => "none at the nodes that answered",
+    }
+}
+
 fn list(listings: &TransactionListings, all: bool, out: &mut Output) -> Result<Exit, Failure> {
     let TransactionListings { transactions, total, silent_nodes } = listings;
     let rows: Vec<_> = transactions.iter().map(transaction_row).collect();
@@ -118,10 +126,9 @@ fn list(listings: &TransactionListings, all: bool, out: &mut Output) -> Result<E
                     client(it),
                 ]);
             }
-            let mut text = match (transactions.is_empty(), all) {
-                (true, true) => "no transactional ids".to_owned(),
-                (true, false) => "no transaction is open".to_owned(),
-                (false, _) => rendered(&lines),
+            let mut text = match transactions.is_empty() {
+                true => empty_list(all, silent_nodes).to_owned(),
+                false => rendered(&lines),
             };
             if usize::try_from(*total).is_ok_and(|total| total > rows.len()) {
                 text += &format!("\nthese are the oldest of {total}");
@@ -154,4 +161,15 @@ fn description(it: &TransactionDescription) -> String {
         ("coordinator", format!("node {}", it.coordinator)),
     ];
     lines.map(|(name, value)| format!("{name:<13}{}", printable(value))).join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_list_from_all_nodes_says_that_no_transaction_is_open() {
+        assert_eq!(empty_list(false, &[]), "no transaction is open");
+        assert_eq!(empty_list(false, &[3]), "none at the nodes that answered");
+    }
 }

@@ -290,6 +290,7 @@ async fn a_description_tells_no_lag_from_a_lag_that_is_not_known() {
     assert_eq!((&partitions[0]["lag"], &partitions[0]["log_end"]), (&0.into(), &5.into()));
     assert!(partitions[1]["lag"].is_null() && partitions[1]["log_end"].is_null(), "{out}");
     assert_eq!(reported["unknown_partitions"], 1);
+    assert!(reported["lag"].is_null(), "{out}");
 }
 
 #[tokio::test]

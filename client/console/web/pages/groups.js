@@ -26,6 +26,7 @@ export function lagInRecords(sum, isCompacted) {
 /** @param {Maybe<LagSum>} sum */
 export function lagInTime(sum) {
   if (sum?.partitions === 0) return none('no offsets');
+  if (sum?.unknown_partitions && !sum.lag_ms) return unknown();
   return known(sum?.lag_ms, duration, sum?.unknown_partitions ? '≥' : '');
 }
 

@@ -58,7 +58,8 @@ export default function TransactionsPage() {
   const title = polled.data ? plural(polled.data.total, all ? 'transactional id' : 'open transaction') : 'Transactions';
   const tools = html`<${Switch} label="Show" value=${all ? 'all' : 'open'} options=${[['open', 'Open'], ['all', 'All ids']]}
     set=${(/** @type {string} */ show) => setParams({ show: show === 'all' ? show : null, skip: null })} /><${Filter} label="Filter by id" />`;
-  const empty = html`<${Empty} title=${all ? 'No producer has a transactional id' : 'No transaction is open'}>
+  const noneAtAll = all ? 'No producer has a transactional id' : 'No transaction is open';
+  const empty = html`<${Empty} title=${silent.length > 0 ? 'None at the nodes that answered' : noneAtAll}>
     Readers of committed records wait at the first record of an open transaction. The cluster aborts one that outlasts its timeout.
   <//>`;
   return html`<${PageHead} title="Transactions" command=${command('transaction list', [], { all })} />

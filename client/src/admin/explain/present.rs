@@ -29,7 +29,9 @@ pub(super) fn summary(facts: &Facts<'_>, rounds: &[Round]) -> String {
     match now.state {
         GroupState::Empty => {
             let since = now.empty_since_ms.map(|at| format!(" since {}", rfc3339(at)));
-            format!("{group} has no members{}; its offsets are kept", since.unwrap_or_default())
+            let has_none = facts.lag.is_some_and(|lag| lag.partitions.is_empty());
+            let offsets = if has_none { "it has no offsets" } else { "its offsets are kept" };
+            format!("{group} has no members{}; {offsets}", since.unwrap_or_default())
         }
         GroupState::Stable => {
             format!("{group} {IS_STABLE}: {members}, generation {}{ALL_OWNED}", now.generation)

@@ -48,6 +48,15 @@ struct Acks {
     bad: u64,
 }
 
+impl Acks {
+    /// Counts the records without an answer as failed, and a gap that has lasted until sending
+    /// ended. Otherwise a partition that never came back would show the best result.
+    fn end(&mut self, sent: u64, sent_until: Instant) {
+        self.bad = sent.saturating_sub(self.ok);
+        self.longest = self.longest.max(sent_until.saturating_duration_since(self.last));
+    }
+}
+
 pub(super) async fn run(
     arguments: FailoverArguments,
     context: &Context<'_>,
@@ -73,7 +82,8 @@ pub(super) async fn run(
         }
     }
     tokio::time::sleep(LAST_ACKS).await;
-    let acks = acks.lock();
+    let mut acks = acks.lock();
+    acks.end(records, start + Duration::from_millis(records));
     let longest = u64::try_from(acks.longest.as_millis()).unwrap_or(u64::MAX);
     result.extend(measured([
         ("longest_gap_ms", json!(longest)),
@@ -135,5 +145,13 @@ mod tests {
         let acks = acks.lock();
         assert_eq!((acks.ok, acks.bad), (2, 1));
         assert!(acks.longest >= Duration::from_secs(5), "{:?}", acks.longest);
+    }
+
+    #[test]
+    fn an_outage_that_never_ends_counts_with_its_unanswered_records() {
+        let last = Instant::now();
+        let mut acks = Acks { last, longest: Duration::from_millis(4), ok: 10, bad: 1 };
+        acks.end(30, last + Duration::from_secs(20));
+        assert_eq!((acks.bad, acks.longest), (20, Duration::from_secs(20)));
     }
 }

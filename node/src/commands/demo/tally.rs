@@ -195,4 +195,20 @@ mod tests {
         let foreign = tally(&[(Some(0), 0), (None, 1), (Some(2), 2)]);
         assert_eq!(faults(&foreign), [1, 0, 0, 1]);
     }
+
+    #[test]
+    fn a_lost_record_another_file_and_differing_replicas_each_break_a_promise() {
+        let report = Report {
+            counts: tally(&[(Some(0), 0), (Some(2), 2)]),
+            file_identical: Some(false),
+            replicas_identical: false,
+            killed_node: 1,
+            without_service_ms: 0,
+            elsewhere_ms: 0,
+            catch_up_ms: 0,
+            group: None,
+            seconds: 0.0,
+        };
+        assert_eq!(report.broken_promises().len(), 3, "{:?}", report.broken_promises());
+    }
 }
