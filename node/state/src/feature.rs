@@ -53,11 +53,13 @@ pub enum Feature {
     Teams,
     /// Shards remember damage in the bucket, and an operator can repair a bundle (S36).
     BundleRepair,
+    /// A share group that begins with a reset remembers how many partitions its topics had.
+    ShareTopicSizes,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -79,6 +81,7 @@ impl Feature {
         Self::TieredStorage,
         Self::Teams,
         Self::BundleRepair,
+        Self::ShareTopicSizes,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -103,6 +106,7 @@ impl Feature {
             Self::Mirror => "mirror",
             Self::Schemas => "schemas",
             Self::ShareGroups => "share-groups",
+            Self::ShareTopicSizes => "share-topic-sizes",
             Self::TieredStorage => "tiered-storage",
             Self::Teams => "teams",
             Self::BundleRepair => "bundle-repair",
@@ -143,6 +147,9 @@ impl Feature {
             Self::Mirror => "a topic may copy one of another cluster, with the same offsets",
             Self::Schemas => "the cluster stores schemas, and a topic may demand a known one",
             Self::ShareGroups => "any number of workers may share a partition, as in a queue",
+            Self::ShareTopicSizes => {
+                "a queue tells the partitions that its first reset left out from those added later"
+            }
             Self::TieredStorage => "a topic may move its old segments to object storage",
             Self::Teams => {
                 "the cluster stores roles, owners, limits and revoked certificates, and may keep an audit topic"

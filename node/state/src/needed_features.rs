@@ -4,6 +4,7 @@ use super::access::{AccessChange, Acl};
 use super::command::{CatalogCommand, Command, PartitionRole, TopologyChange};
 use super::feature::{Feature, Features};
 use super::groups::GroupChange;
+use super::share::ShareEntry;
 use super::tiering::TieringStep;
 use super::topic_config::KeySet;
 
@@ -16,6 +17,7 @@ impl Command {
             Self::Group(entry) => return entry.change.feature(),
             Self::Catalog(command) => return command.feature(),
             Self::Compaction(_) => return Some(Feature::Compaction),
+            Self::Share(ShareEntry::TopicSizes { .. }) => return Some(Feature::ShareTopicSizes),
             Self::Share(_) => return Some(Feature::ShareGroups),
             Self::Mirror(_) => return Some(Feature::Mirror),
             Self::Tiering(entry) => return Some(entry.step.feature()),

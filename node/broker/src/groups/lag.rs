@@ -12,8 +12,9 @@ use waymark_node_consensus::{Shard, ShareStatus};
 use waymark_node_state::groups::Group;
 use waymark_node_state::share::ShareKey;
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::TopicPartition;
+use waymark_proto::ids::{PartitionId, TopicPartition};
 
+use super::added_partitions::{first_sizes, present_sizes};
 use super::progress::{GroupLag, PartitionLag};
 use crate::BrokerCore;
 use crate::cluster::Position;
@@ -186,21 +187,36 @@ impl BrokerCore {
         known.into_iter().map(fill).collect()
     }
 
-    /// Returns the part of the lag that the group's own state provides: committed offsets and
-    /// owners.
+    /// Returns the part of the lag that needs no leader: committed offsets and owners, for every
+    /// partition of the group's topics.
     fn unmeasured(&self, name: &str) -> Result<GroupLag, Failure> {
         let shard = self.coordinating(name)?;
+        let topics: BTreeSet<_> = shard.read(|state| {
+            let subscribed = state.group(name).into_iter().flat_map(Group::subscribed_partitions);
+            state
+                .group_commits(name)
+                .map(|(at, _)| at)
+                .chain(subscribed)
+                .map(|at| at.topic)
+                .collect()
+        });
+        let sizes = present_sizes(self, topics.into_iter());
         shard.read(|state| {
             let group = state.group(name).ok_or_else(super::describe::no_group)?;
             let mut locations: BTreeMap<TopicPartition, Option<i64>> =
                 state.group_offsets(name).map(|(at, commit)| (at, Some(commit.offset))).collect();
-            for at in group.holdings.keys() {
-                locations.entry(*at).or_insert(None);
-            }
-            if group.is_share() {
-                for at in group.subscribed_partitions() {
-                    locations.entry(at).or_insert(None);
-                }
+            let in_catalog = sizes.into_iter().flat_map(|(topic, size)| {
+                (0..size)
+                    .map(move |number| TopicPartition { topic, partition: PartitionId(number) })
+            });
+            // The group may know partitions that the local catalog lacks.
+            let shared = group.subscribed_partitions().take_while(|_| group.is_share());
+            let first_sizes = first_sizes(state, name);
+            for at in in_catalog.chain(group.holdings.keys().copied()).chain(shared) {
+                // A share group's start in an added partition is certain before it is stored.
+                let is_added =
+                    first_sizes.get(&at.topic).is_some_and(|size| at.partition.0 >= *size);
+                locations.entry(at).or_insert(is_added.then_some(0));
             }
             let each = locations.into_iter().map(|(at, committed)| lag_of(group, at, committed));
             Ok(GroupLag {

@@ -14,12 +14,14 @@
 //! | `liveness` | heartbeats, progress and their timeouts |
 //! | `expulsion` | silent members, late hand-offs and late rebalances |
 //! | `topic_changes` | created, deleted and grown topics |
+//! | `added_partitions` | which partitions are younger than a share group |
 //! | `token_roles` | the roles of the members' tokens |
 //! | `offset_expiration` | offsets of groups without members |
 //! | `lag`, `progress` | how far groups are behind |
 //! | `topics` | resolving names and patterns |
 //! | `describe` | groups, their history and their members, as operators see them |
 
+mod added_partitions;
 mod assigned;
 mod classic_calls;
 mod client_assigned;
@@ -44,6 +46,7 @@ mod topics;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use added_partitions::SizeUpdate;
 pub(super) use expulsion::run;
 pub(super) use lag::measure;
 use liveness::Present;
@@ -117,15 +120,23 @@ impl BrokerCore {
         shard: &Shard,
         group: &str,
         actor: Actor,
-        change: GroupChange,
+        mut change: GroupChange,
         deadline: Instant,
     ) -> Result<Changed, Failure> {
         let time_ms = self.env.clock.now_ms();
+        let size_update = SizeUpdate::prepare(self, shard, group, &mut change);
         let entry = GroupEntry { group: group.to_owned(), time_ms, actor, change };
         let done = shard.propose(Command::Group(entry), deadline).await;
         match done.map_err(|error| super::routing::moved_coordinator(self.unwritten(&error)))?.reply
         {
-            Reply::Group(changed) => Ok(changed),
+            Reply::Group(changed) => {
+                let entry =
+                    |update: SizeUpdate| shard.read(|state| update.entry(state, group, time_ms));
+                if let Some(entry) = size_update.and_then(entry) {
+                    let _the_change_holds = Box::pin(shard.propose(entry, deadline)).await;
+                }
+                Ok(changed)
+            }
             Reply::Refused(refusal) => Err(refused(&refusal)),
             _ => Err(unexpected()),
         }

@@ -27,7 +27,7 @@ pub struct GroupLag {
     pub members: usize,
     /// Its generation.
     pub generation: i32,
-    /// The partitions that have a committed offset or an owner.
+    /// Every partition of the topics in which it has an offset or a subscriber.
     pub partitions: Vec<PartitionLag>,
     /// The number of further partitions, whose topics the caller may not describe.
     pub hidden_partitions: usize,

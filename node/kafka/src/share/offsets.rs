@@ -54,7 +54,11 @@ impl KafkaService {
         deadline: Instant,
     ) -> Result<Vec<TopicStarts>, Failure> {
         let lags = match self.groups().lags(&[wanted.group_id.to_string()], deadline).await.pop() {
-            Some(Ok(lag)) if lag.is_share => lag.partitions,
+            Some(Ok(mut lag)) if lag.is_share => {
+                // Kafka lists a partition without a start offset only once it has assigned it.
+                lag.partitions.retain(|partition| partition.committed.is_some() || lag.members > 0);
+                lag.partitions
+            }
             Some(Err(failure)) if failure.code != FailureCode::GroupNotFound => {
                 return Err(failure);
             }

@@ -185,6 +185,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::OpenShares(entry) => share::open(entry).map(Command::Share),
         Kind::SettleShares(entry) => share::settle(entry).map(Command::Share),
         Kind::ReportShares(entry) => share::report(entry).map(Command::Share),
+        Kind::ShareTopicSizes(entry) => share::topic_sizes(entry).map(Command::Share),
         Kind::Coordinator(it) => transactions::coordinator(it),
         Kind::ExpireTransactionalIds(it) => Ok(transactions::expire_ids(it)),
         Kind::ForgetTransactionalIds(stored) => Ok(transactions::forget_ids(stored)),

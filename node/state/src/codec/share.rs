@@ -7,7 +7,7 @@ use waymark_proto::stored::{self, open_shares_entry, report_shares_entry};
 
 use super::DecodeError;
 use super::group_commands::{named_in, number_in};
-use super::values::{topic_bytes, topic_partition};
+use super::values::{topic, topic_bytes, topic_partition};
 use crate::command::CatalogCommand;
 use crate::leader::LeaderId;
 use crate::share::{
@@ -43,6 +43,16 @@ pub(super) fn to_stored(entry: &ShareEntry) -> Kind {
             let items = items.iter().map(item).collect();
             Kind::ReportShares(stored::ReportSharesEntry { time_ms: *time_ms, items })
         }
+        ShareEntry::TopicSizes { group, sizes } => {
+            let topics = sizes.iter().map(|(id, size)| stored::stored_share_group::Topic {
+                topic_id: topic_bytes(*id),
+                partitions: *size,
+            });
+            Kind::ShareTopicSizes(stored::ShareTopicSizesEntry {
+                group_id: group.clone(),
+                topics: topics.collect(),
+            })
+        }
     }
 }
 
@@ -69,6 +79,12 @@ pub(super) fn report(entry: stored::ReportSharesEntry) -> Result<ShareEntry, Dec
     };
     let items = entry.items.into_iter().map(report).collect::<Result<_, DecodeError>>()?;
     Ok(ShareEntry::Report { time_ms: entry.time_ms, items })
+}
+
+pub(super) fn topic_sizes(entry: stored::ShareTopicSizesEntry) -> Result<ShareEntry, DecodeError> {
+    let sizes = entry.topics.iter().map(|size| Ok((topic(&size.topic_id)?, size.partitions)));
+    let sizes = sizes.collect::<Result<_, DecodeError>>()?;
+    Ok(ShareEntry::TopicSizes { group: entry.group_id, sizes })
 }
 
 pub(super) fn stored_alter_group(group: &str, ops: &[(String, Option<String>)]) -> Kind {

@@ -61,7 +61,7 @@ pub struct Group {
 /// What a share group remembers of its topics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShareTopics {
-    /// The partitions of each topic when the group first subscribed to it.
+    /// The partitions of each topic when the group began in it, by a subscription or a reset.
     pub first_partitions: BTreeMap<TopicId, i32>,
 }
 

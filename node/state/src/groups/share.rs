@@ -60,6 +60,18 @@ impl Groups {
         }
         stored(&self.offsets)
     }
+
+    /// Notes the sizes of topics in which a share group has offsets. The first note holds.
+    pub(crate) fn note_topic_sizes(&mut self, name: &str, sizes: &BTreeMap<TopicId, i32>) {
+        let share = self.by_name.get_mut(name).and_then(|group| group.share.as_mut());
+        let Some(share) = share else { return };
+        for at in self.offsets.partitions_of(name) {
+            if let Some(size) = sizes.get(&at.topic) {
+                share.first_partitions.entry(at.topic).or_insert(*size);
+            }
+        }
+        self.dirty.groups.insert(name.to_owned());
+    }
 }
 
 fn moved_start(old: ShareStart, report: &ShareReport) -> Option<ShareStart> {

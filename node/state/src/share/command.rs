@@ -1,10 +1,11 @@
 //! The entries of share groups. Locks, clocks and settings stay with the leader, so an entry holds
 //! only what it has decided.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use waymark_proto::ids::TopicPartition;
+use waymark_proto::ids::{TopicId, TopicPartition};
 
 use crate::leader::LeaderId;
 
@@ -39,6 +40,13 @@ pub enum ShareEntry {
         time_ms: i64,
         /// The share partitions.
         items: Vec<ShareReport>,
+    },
+    /// Notes the sizes of topics in which a reset has begun a group. For the shard of the group.
+    TopicSizes {
+        /// The share group.
+        group: String,
+        /// The number of partitions of each topic before the reset.
+        sizes: BTreeMap<TopicId, i32>,
     },
 }
 

@@ -101,6 +101,10 @@ impl ShardState {
                 };
                 Reply::ShareStarts(items.iter().map(report).collect())
             }
+            ShareEntry::TopicSizes { group, sizes } => {
+                self.groups.note_topic_sizes(&group, &sizes);
+                Reply::Done
+            }
         }
     }
 

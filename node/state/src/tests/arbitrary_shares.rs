@@ -80,6 +80,10 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         vec(opening, 0..12).prop_map(ShareEntry::Open),
         vec(settlement(), 0..12).prop_map(ShareEntry::Settle),
         vec(report, 0..12).prop_map(|items| ShareEntry::Report { time_ms: 5, items }),
+        (key(), 0..4_i32).prop_map(|(key, size)| ShareEntry::TopicSizes {
+            group: key.group.to_string(),
+            sizes: [(key.at.topic, size)].into()
+        }),
     ];
     let alter = (group(), vec((group(), option::of(group())), 0..3))
         .prop_map(|(group, ops)| Command::Catalog(CatalogCommand::AlterGroup { group, ops }));

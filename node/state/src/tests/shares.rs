@@ -321,6 +321,24 @@ fn only_a_subscriber_gets_a_start_and_an_added_partition_starts_at_0() {
 }
 
 #[test]
+fn the_first_size_that_is_noted_after_a_reset_tells_which_partitions_were_added() {
+    let note = |size| {
+        let sizes = [(topic(1), size)].into();
+        Command::Share(ShareEntry::TopicSizes { group: "g".to_owned(), sizes })
+    };
+    let mut shard = QueueShard::new();
+    shard.apply(note(1));
+    shard.group(GroupChange::ResetShare(reset(None)));
+    shard.apply(note(1));
+    shard.group(GroupChange::ResetShare(reset(Some(4))));
+    shard.apply(note(2));
+    shard.apply(note(3));
+    shard.group(GroupChange::JoinShare(join("a", 3)));
+    let starts = [0, 1, 2].map(|partition| shard.report(partition, None, None).unwrap().offset);
+    assert_eq!(starts, [4, 9, 0]);
+}
+
+#[test]
 fn a_start_after_any_deletion_has_a_higher_epoch() {
     let delete_offsets = || Command::DeleteOffsets {
         group: "g".to_owned(),

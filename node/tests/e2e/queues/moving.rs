@@ -48,6 +48,34 @@ async fn an_import_and_a_reset_of_a_name_with_settings_create_share_groups() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_jobs_of_partitions_that_are_added_after_a_reset_show_in_the_lag_and_come() {
+    let cluster = one_node("").await;
+    cluster.run("topic create jobs --partitions 1");
+    cluster.run("group alter workers --set share.delivery.count.limit=3");
+    cluster.run("group reset workers --topic jobs --to earliest");
+    cluster.run("group reset billing --topic jobs --to earliest");
+    cluster.run("topic alter jobs --partitions 3");
+    produce(&cluster, 0..30);
+    for group in ["workers", "billing"] {
+        wait_for(&cluster, &format!("group lag {group}"), "lag 30 ").await;
+        wait_for(&cluster, &format!("offsets show {group}"), "lag 30\n").await;
+    }
+    assert_eq!(drain(&cluster), Vec::from_iter(0..30));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_without_offsets_has_an_unknown_lag_and_keeps_nothing() {
+    let cluster = one_node("").await;
+    create_queue(&cluster, 1);
+    produce(&cluster, 0..5);
+    cluster.run("group reset workers --topic jobs --to earliest");
+    cluster.run("group delete-offsets workers --topic jobs");
+    expect(&cluster, "group lag workers", 0, "lag unknown");
+    expect(&cluster, "group explain workers", 0, "it has no offsets");
+    assert!(json(&cluster, "offsets show workers")["total_lag"].is_null());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retention_waits_for_the_first_unfinished_job_of_a_group_that_holds_it() {
     let cluster = one_node("[broker]\nretention_interval = \"200 ms\"\n").await;
     create_queue(&cluster, 1);

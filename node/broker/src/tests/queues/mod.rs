@@ -1,5 +1,7 @@
 //! Share groups on one node with paused time, where each delivery can be predicted exactly.
 
+mod beginnings;
+mod cold_partitions;
 mod deliveries;
 mod letters;
 
@@ -64,6 +66,12 @@ impl QueueNode {
     async fn on(fixture: BrokerFixture, settings: &[&str]) -> Self {
         let node = Self(fixture);
         node.set(&[&["share.auto.offset.reset=earliest"], settings].concat()).await.unwrap();
+        node.join().await;
+        node
+    }
+
+    /// Returns the number of partitions that the member gets.
+    async fn join(&self) -> usize {
         let heartbeat = ShareHeartbeat {
             group: GROUP.to_owned(),
             member: "a".to_owned(),
@@ -76,8 +84,7 @@ impl QueueNode {
             speaks: ClientProtocol::Grpc,
             actor: Actor::default(),
         };
-        node.shares().heartbeat(heartbeat, [].into(), deadline()).await.unwrap();
-        node
+        self.shares().heartbeat(heartbeat, [].into(), deadline()).await.unwrap().assigned.len()
     }
 
     async fn restart(self) -> Self {

@@ -1,6 +1,8 @@
 //! Scenario: a share group is reset and deleted, while old proposals arrive or its partition is
 //! away.
 
+use waymark_client::ConfigChange;
+
 use super::script::QueueScript;
 use crate::fault_kinds::FaultKind;
 use crate::queued::ShareDialect::Grpc;
@@ -10,6 +12,7 @@ use crate::share_history::QueueRules;
 use crate::share_history::ShareFact::Resetting;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+use crate::transactional::until_ok;
 use crate::workload::Pace;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -25,7 +28,24 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     reset_while_away(sim)?;
     deleted_while_away(sim)?;
     late_after_reset(sim)?;
-    late_after_deletion(sim)
+    late_after_deletion(sim)?;
+    begun_by_reset(sim)
+}
+
+/// The topic grows before the group's first member comes.
+fn begun_by_reset(sim: &mut SimRun) -> Result<(), Broken> {
+    let mut script = QueueScript::new(sim, "begun", QueueRules::PATIENT)?;
+    script.write(&[None])?;
+    script.run(async |queue| {
+        let admin = queue.client.admin();
+        let from_the_end = || [ConfigChange::Delete("share.auto.offset.reset".to_owned())];
+        until_ok(async || admin.alter_group_settings(queue.name, from_the_end(), false).await)
+            .await;
+        queue.reset((0, 0)).await;
+        until_ok(async || admin.add_partitions(queue.name, 2).await).await;
+        queue.write_surely(1, &queue.jobs([None; 3])).await;
+    })?;
+    script.finish()
 }
 
 /// Writes ten records, and accepts the first six.
