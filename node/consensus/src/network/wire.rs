@@ -152,6 +152,14 @@ pub fn entry_from(entry: peer::Entry) -> Result<Entry, Malformed> {
     Ok(Entry { log_id, payload })
 }
 
+/// Drops a commit that a later leader has made. openraft's replication task reads the commit apart
+/// from its vote, so after a stall it may send both, and a follower would then apply an entry that
+/// was replaced. Both ends check, because the other may run an older program.
+fn commit_of(vote: Vote, commit: Option<LogId>) -> Option<LogId> {
+    // A term may have several leaders, in the order of their ids.
+    commit.filter(|commit| commit.leader_id <= vote.leader_id)
+}
+
 /// Encodes an append request.
 #[must_use]
 pub fn append_to(request: AppendEntriesRequest<C>) -> peer::AppendRequest {
@@ -159,7 +167,7 @@ pub fn append_to(request: AppendEntriesRequest<C>) -> peer::AppendRequest {
         vote: Some(vote_to(request.vote)),
         previous: request.prev_log_id.map(log_id_to),
         entries: request.entries.into_iter().map(entry_to).collect(),
-        commit: request.leader_commit.map(log_id_to),
+        commit: commit_of(request.vote, request.leader_commit).map(log_id_to),
     }
 }
 
@@ -179,8 +187,9 @@ pub fn append_from(request: peer::AppendRequest) -> Result<AppendEntriesRequest<
         }
         next = Some(entry.log_id.index.saturating_add(1));
     }
-    let leader_commit = request.commit.map(log_id_from).transpose()?;
-    Ok(AppendEntriesRequest { vote: vote_from(request.vote)?, prev_log_id, entries, leader_commit })
+    let vote = vote_from(request.vote)?;
+    let leader_commit = commit_of(vote, request.commit.map(log_id_from).transpose()?);
+    Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
 /// Encodes the outcome of an append.

@@ -49,6 +49,7 @@ fn any_append() -> impl Strategy<Value = AppendEntriesRequest<C>> {
                 .zip(entries)
                 .map(|(index, (leader, payload))| Entry { log_id: id(index, leader), payload })
                 .collect();
+            let leader_commit = leader_commit.filter(|commit| commit.leader_id <= vote.leader_id);
             AppendEntriesRequest { vote, prev_log_id, entries, leader_commit }
         })
 }
@@ -97,6 +98,19 @@ proptest! {
             let back = transfer_response_from(trip(transfer_response_to(&response)));
             prop_assert_eq!(back, Ok(response));
         }
+    }
+}
+
+#[test]
+fn the_commit_of_a_later_leader_is_neither_sent_nor_accepted() {
+    let vote = Vote::new_committed(3, RaftNode(replica(2)));
+    for (term, node, is_kept) in [(2, 3, true), (3, 2, true), (3, 3, false), (4, 1, false)] {
+        let commit = to_raft_log_id(record::LogId { term, leader: replica(node), index: 3 });
+        let request = AppendEntriesRequest { vote, leader_commit: Some(commit), ..append(3, 1) };
+        let mut message = append_to(request);
+        assert_eq!(message.commit.is_some(), is_kept, "term {term} of node {node}");
+        message.commit = Some(log_id_to(commit));
+        assert_eq!(append_from(message).unwrap().leader_commit, is_kept.then_some(commit));
     }
 }
 
