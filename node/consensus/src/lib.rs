@@ -44,6 +44,7 @@ pub use bootstrap::disk_check::recognise;
 pub use bootstrap::placement::{is_same_rack, spread_pool};
 pub use bootstrap::upgrade::{Program, Programs, UpgradeError};
 use bootstrap::{catalog_bootstrap, discovery, disk_check, formation, join};
+pub use network::redial::{MISDIRECTED_HEADER, RedialingChannel};
 pub use network::{
     BucketFault, BucketProbe, BucketReport, BucketStep, CatchUpProgress, CompactionStatus,
     DiskSpace, DiskSpaceOptions, EraseRequest, ErasedShard, FROM_HEADER, HealthIssue,

@@ -14,6 +14,9 @@ use super::disk_space::DiskSpace;
 use super::raft_rpc::ReplicaStopped;
 use super::wire::{Malformed, Route};
 
+/// In every release, a node begins with these words when it refuses a call for another node.
+pub(super) const OTHER_NODE: &str = "this is node";
+
 /// Why a call to a peer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PeerError {
@@ -47,6 +50,12 @@ pub enum PeerError {
 }
 
 impl PeerError {
+    /// Returns whether a node with another id answers at the peer's address.
+    #[must_use]
+    pub fn is_from_other_node(&self) -> bool {
+        matches!(self, Self::Refused { reason, .. } if reason.starts_with(OTHER_NODE))
+    }
+
     /// Returns the cause without the node, whose id a caller of a seed does not know.
     pub(crate) fn reason(&self) -> &str {
         let (Self::Unreachable { reason, .. }

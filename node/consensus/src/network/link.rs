@@ -10,8 +10,8 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
+use tonic::codegen::http::HeaderMap;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap, MetadataValue};
-use tonic::transport::Channel;
 use tonic::{Code, ConnectError, Request, Response, Status};
 use waymark_node_base::mutants;
 use waymark_node_base::refusal_log::RefusalLog;
@@ -22,10 +22,11 @@ use waymark_proto::ids::{ClusterId, NodeId, ShardId};
 use waymark_proto::peer;
 use waymark_proto::peer::peer_client::PeerClient;
 use waymark_proto::suggested_command::SuggestedCommand;
-use waymark_proto::transport::{Dial, MAX_MESSAGE, Purpose, channel};
+use waymark_proto::transport::{Dial, MAX_MESSAGE};
 
-use super::error::HeartbeatError;
+use super::error::{HeartbeatError, OTHER_NODE};
 use super::mux::{self, Mux};
+use super::redial::{MISDIRECTED_HEADER, RedialingChannel};
 use super::{HeartbeatInfo, NetworkOptions, PeerError, PeerHandler, PullStats};
 use crate::raft::directory::Directory;
 
@@ -41,7 +42,7 @@ const TO: &str = "waymark-to";
 const CLUSTER: &str = "waymark-cluster";
 const FEATURES: &str = "waymark-features";
 
-pub(super) type PeerRpcClient = PeerClient<Channel>;
+pub(super) type PeerRpcClient = PeerClient<RedialingChannel>;
 
 /// State shared by all links of a node.
 pub(super) struct Shared {
@@ -147,7 +148,7 @@ impl Shared {
     pub(super) fn admit(&self, headers: &MetadataMap) -> Result<NodeId, Status> {
         let (from, to) = (node_header(headers, FROM)?, node_header(headers, TO)?);
         if to != self.node && to != ANY_NODE {
-            return Err(refusal(format!("this is node {}, not node {to}", self.node)));
+            return Err(refusal(format!("{OTHER_NODE} {}, not node {to}", self.node)));
         }
         let theirs = headers.get(CLUSTER).map(|value| {
             let text = value.to_str().unwrap_or_default();
@@ -172,7 +173,9 @@ impl Shared {
     pub(super) fn admit_member(&self, headers: &MetadataMap) -> Result<NodeId, Status> {
         let from = self.admit(headers)?;
         if self.cluster.get().is_none() {
-            return Err(Status::unavailable("this node does not belong to a cluster yet"));
+            let mut refused = Status::unavailable("this node does not belong to a cluster yet");
+            refused.metadata_mut().insert(MISDIRECTED_HEADER, MetadataValue::from(self.node.0));
+            return Err(refused);
         }
         if headers.get(CLUSTER).is_none() {
             return Err(refusal("the caller names no cluster".to_owned()));
@@ -212,8 +215,8 @@ pub(super) struct Link {
     pub(super) address: String,
     pub(super) dial: Arc<dyn Dial>,
     pub(super) shared: Arc<Shared>,
-    bulk: OnceLock<Result<Channel, PeerError>>,
-    control: OnceLock<Result<Channel, PeerError>>,
+    bulk: OnceLock<Result<RedialingChannel, PeerError>>,
+    control: OnceLock<Result<RedialingChannel, PeerError>>,
     mux: tokio::sync::Mutex<MuxSlot>,
     pub(super) beats: OnceLock<mpsc::Sender<Beat>>,
 }
@@ -251,7 +254,7 @@ impl Link {
     pub(super) fn client(&self, bulk: bool) -> Result<PeerRpcClient, PeerError> {
         let slot = if bulk { &self.bulk } else { &self.control };
         let open = || {
-            channel(Arc::clone(&self.dial), &self.address, Purpose::Peer)
+            RedialingChannel::new(Arc::clone(&self.dial), &self.address, may_be_misdirected)
                 .map_err(|error| unreachable(self.node, error.to_string()))
         };
         let channel = slot.get_or_init(open).clone()?;
@@ -366,6 +369,13 @@ impl Link {
         slot.failures = slot.failures.saturating_add(1);
         slot.not_before = Some(Instant::now() + pause);
     }
+}
+
+/// Any refusal of the caller counts, because older programs and other services mark none.
+fn may_be_misdirected(response: &HeaderMap) -> bool {
+    let code = response.get("grpc-status").map(|code| Code::from_bytes(code.as_bytes()));
+    matches!(code, Some(Code::FailedPrecondition | Code::Unauthenticated | Code::Unimplemented))
+        || response.contains_key(MISDIRECTED_HEADER)
 }
 
 /// Returns whether the call failed to connect, in which case nothing was sent.

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use waymark_proto::ids::NodeId;
 use waymark_proto::transport::Dial;
 
@@ -12,13 +14,15 @@ use super::link::{ANY_NODE, Link, Shared, unreachable};
 
 /// More seeds and contacts than any node has at one time.
 const MOST_SEEDS: usize = 256;
+/// Any node answers as a seed, so no refusal shows that the name leads elsewhere by now.
+const SEED_LINK_LIFETIME: Duration = Duration::from_secs(5);
 
 /// The links of a node, each made when it is first needed.
 pub(super) struct Links {
     pub(super) shared: Arc<Shared>,
     dial: Arc<dyn Dial>,
     to_nodes: Mutex<BTreeMap<NodeId, Arc<Link>>>,
-    to_seeds: Mutex<BTreeMap<String, Arc<Link>>>,
+    to_seeds: Mutex<BTreeMap<String, (Instant, Arc<Link>)>>,
 }
 
 impl Links {
@@ -44,11 +48,13 @@ impl Links {
     /// Returns a link to whichever node listens at an address. It serves only for a hello.
     pub(super) fn to_seed(&self, address: &str) -> Arc<Link> {
         let mut links = self.to_seeds.lock();
+        links.retain(|_, (since, _)| since.elapsed() < SEED_LINK_LIFETIME);
         if links.len() > MOST_SEEDS {
             links.clear();
         }
         let new = || Link::new(ANY_NODE, address, Arc::clone(&self.dial), &self.shared);
-        Arc::clone(links.entry(address.to_owned()).or_insert_with(new))
+        let (_, link) = links.entry(address.to_owned()).or_insert_with(|| (Instant::now(), new()));
+        Arc::clone(link)
     }
 
     /// Returns the other nodes of the cluster.

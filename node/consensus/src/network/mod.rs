@@ -64,6 +64,7 @@ mod pull_progress;
 mod pull_source;
 mod raft_rpc;
 mod range;
+pub(crate) mod redial;
 mod replica_status;
 mod report_types;
 mod service;

@@ -84,7 +84,33 @@ async fn another_node_at_the_configured_address_is_refused() {
         listeners.insert(address(2), third);
     }
     let refused = nodes.node(1).network.hello(NodeId(2)).await.unwrap_err();
-    assert!(matches!(refused, PeerError::Refused { .. }), "{refused:?}");
+    assert!(refused.is_from_other_node(), "{refused:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_connection_follows_a_name_that_led_to_another_node_or_cluster() {
+    let nodes = Nodes::start(&NetworkOptions::default());
+    let foreign = Nodes::of_clusters(&NetworkOptions::default(), [Some(OTHER); 3]);
+    let unformed = Nodes::of_clusters(&NetworkOptions::default(), [None; 3]);
+    for (strangers, stranger) in [(&nodes, 3), (&foreign, 2), (&unformed, 2)] {
+        let nodes = Nodes::start(&NetworkOptions::default());
+        let network = &nodes.node(1).network;
+        let reaches = async |bytes| {
+            let deadline = Instant::now() + Duration::from_secs(5);
+            network.propose(NodeId(2), ShardId(4), vec![0; bytes].into(), deadline).await.is_ok()
+        };
+        let reaches_as_seed = async || {
+            let answer = network.hello_at(&address(2)).await;
+            answer.is_ok_and(|answer| (answer.node, answer.cluster) == (NodeId(2), Some(CLUSTER)))
+        };
+        let each = async || [reaches(10).await, reaches(200_000).await, reaches_as_seed().await];
+        let wrong = strangers.wires.listeners.lock()[&address(stranger)].clone();
+        let right = nodes.wires.listeners.lock().insert(address(2), wrong).unwrap();
+        assert_eq!(each().await, [false; 3]);
+        nodes.wires.listeners.lock().insert(address(2), right);
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        assert_eq!(each().await, [true; 3]);
+    }
 }
 
 #[tokio::test(start_paused = true)]
