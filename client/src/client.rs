@@ -106,15 +106,16 @@ impl Client {
         };
         let timeout = shared.config.api_timeout;
         let attempts = &Handshakes::of(shared.bootstrap.len());
-        let (limits, answered) = shared
+        let ((limits, cluster), answered) = shared
             .any_node(Operation::quick("connecting", timeout), |link, timeout| async move {
-                let limits = rpc::limits(&link, timeout).await;
-                Ok((limits.map_err(|error| attempts.note(error))?, link.address))
+                let info = rpc::server_info(&link, timeout).await;
+                Ok((info.map_err(|error| attempts.note(error))?, link.address))
             })
             .await?;
         shared.limits = limits;
         let ClientShared { config, connections, bootstrap, .. } = &shared;
         bootstrap_check::check(config, connections, bootstrap, &answered).await?;
+        connections.keep_to(cluster);
         Ok(Self { shared: Arc::new(shared) })
     }
 
@@ -152,7 +153,7 @@ impl Client {
     /// Returns a link to a node for bulk streams, if its address is known.
     pub(crate) fn bulk_link(&self, node: i32) -> Option<Result<NodeLink>> {
         let address = self.shared.metadata.address(node)?;
-        Some(self.shared.connections.link(&address, Carries::Bulk))
+        Some(self.shared.connections.link(&address, Carries::Bulk).map(|link| link.only_to(node)))
     }
 
     /// Evicts an unresponsive node's bulk connection, so that the next stream reconnects.
@@ -172,7 +173,7 @@ impl Client {
         self.shared.connections.link(address, Carries::Session)
     }
 
-    /// Evicts an unresponsive coordinator's connection, so that the next session reconnects.
+    /// Evicts a coordinator's connection, so that the next session reconnects.
     pub(crate) fn abandon_session(&self, address: &Arc<str>) {
         self.shared.connections.abandon(address, Carries::Session);
     }
@@ -383,6 +384,7 @@ impl ClientShared {
             return Ok(());
         }
         let snapshot = rpc::metadata(link, self.metadata.topics_in_use(), timeout).await?;
+        self.connections.keep_to(snapshot.cluster);
         // If `needed` is `None`, any unavailable topic is an error: another node may know it.
         let mut failed = snapshot.missing.iter().filter(|(name, _)| Some(name) == needed);
         let unavailable = || {

@@ -1,17 +1,20 @@
 //! The channels: one per node for calls, another for bulk streams and a third for group sessions,
 //! so that neither a short call nor a heartbeat queues behind megabytes. Channels connect lazily
-//! and reconnect after a failure. Never chooses a node.
+//! and reconnect after a failure, or when the wrong node or cluster has answered.
+//! Never chooses a node.
 
 use std::collections::HashMap;
 use std::error::Error as StdError;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::metadata::{AsciiMetadataValue, MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
+use waymark_proto::ids::ClusterId;
 use waymark_proto::transport::{self, Dial, Purpose};
 
 use crate::config::ClientConfig;
@@ -41,6 +44,13 @@ impl Carries {
     }
 }
 
+#[derive(Debug, Clone)]
+struct Dialled {
+    channel: Channel,
+    /// Set when the wrong node has answered. Only a new connection resolves the name again.
+    is_misdirected: Arc<AtomicBool>,
+}
+
 /// All channels of one client.
 #[derive(Debug)]
 pub(crate) struct Connections {
@@ -49,7 +59,9 @@ pub(crate) struct Connections {
     client_id: String,
     /// Locked by any task, only to look up or insert. Bounded by the nodes of the cluster and the
     /// bootstrap list.
-    channels: Mutex<HashMap<(Arc<str>, Carries), Channel>>,
+    channels: Mutex<HashMap<(Arc<str>, Carries), Dialled>>,
+    /// The cluster that has answered first. Every later call names it.
+    cluster: OnceLock<AsciiMetadataValue>,
     /// Addresses to which bulk streams and group sessions cannot connect.
     unreachable: Arc<Unreachable>,
 }
@@ -68,6 +80,7 @@ pub(crate) struct NodeLink {
     pub(crate) address: Arc<str>,
     pub(crate) channel: Channel,
     headers: MetadataMap,
+    is_misdirected: Arc<AtomicBool>,
     /// Records failures to connect. `None` for unary calls, which any other node can serve.
     unreachable: Option<Arc<Unreachable>>,
 }
@@ -79,6 +92,7 @@ impl Connections {
             random: Arc::clone(&config.random),
             client_id: config.client_id.clone(),
             channels: Mutex::default(),
+            cluster: OnceLock::new(),
             unreachable: Arc::default(),
         }
     }
@@ -87,11 +101,19 @@ impl Connections {
         &self.unreachable
     }
 
+    /// Makes every other cluster refuse the later calls. The first id stays.
+    pub(crate) fn keep_to(&self, cluster: Option<ClusterId>) {
+        if let Some(Ok(id)) = cluster.map(|cluster| cluster.to_string().parse()) {
+            self.cluster.get_or_init(|| id);
+        }
+    }
+
     pub(crate) fn link(&self, address: &Arc<str>, carries: Carries) -> Result<NodeLink> {
         let key = (Arc::clone(address), carries);
         let mut channels = self.channels.lock();
-        let channel = match channels.get(&key) {
-            Some(channel) => channel.clone(),
+        let open = channels.get(&key).filter(|open| !open.is_misdirected.load(Ordering::Relaxed));
+        let Dialled { channel, is_misdirected } = match open {
+            Some(open) => open.clone(),
             None => {
                 let dial = Arc::clone(&self.dial);
                 let opened = transport::channel(dial, address, carries.purpose());
@@ -100,12 +122,14 @@ impl Connections {
                     message: error.to_string().into(),
                     sent: false,
                 })?;
-                channels.insert(key, channel.clone());
-                channel
+                let dialled = Dialled { channel, is_misdirected: Arc::default() };
+                channels.insert(key, dialled.clone());
+                dialled
             }
         };
         let unreachable = (carries != Carries::Calls).then(|| Arc::clone(&self.unreachable));
-        Ok(NodeLink { address: Arc::clone(address), channel, headers: self.headers(), unreachable })
+        let headers = self.headers();
+        Ok(NodeLink { address: Arc::clone(address), channel, headers, is_misdirected, unreachable })
     }
 
     /// Evicts an unresponsive channel, which may stay half-open until it is pinged. The next link
@@ -128,6 +152,9 @@ impl Connections {
                 headers.insert(name, value);
             }
         }
+        if let Some(cluster) = self.cluster.get() {
+            headers.insert("waymark-cluster-id", cluster.clone());
+        }
         if let Some(Ok(value)) = self.dial.browser_address().map(|ip| ip.to_string().try_into()) {
             headers.insert("waymark-browser-address", value);
         }
@@ -142,6 +169,12 @@ impl Connections {
 }
 
 impl NodeLink {
+    /// Makes every other node refuse the calls that only this one can serve.
+    pub(crate) fn only_to(mut self, node: i32) -> Self {
+        self.headers.insert("waymark-node-id", node.into());
+        self
+    }
+
     /// Builds a unary request whose `timeout` both client and server enforce.
     pub(crate) fn call<M>(&self, message: M, timeout: Duration) -> Request<M> {
         let mut request = self.stream(message);
@@ -178,6 +211,12 @@ impl NodeLink {
     /// Converts a gRPC status into a client error.
     pub(crate) fn failure(&self, status: &Status) -> Error {
         if let Some(refusal) = server_error::from_status(status) {
+            // Older nodes compare only the cluster, and mark nothing.
+            if status.metadata().contains_key("waymark-misdirected")
+                || refusal.code == ErrorCode::ClusterMismatch
+            {
+                return self.misdirected(refusal);
+            }
             return Error::Refused(Arc::new(refusal));
         }
         let lasting = match status.code() {
@@ -191,7 +230,20 @@ impl NodeLink {
             let refusal = ServerError::new(code, RetryClass::Fix, status.message(), "");
             return Error::Refused(Arc::new(refusal));
         }
-        let (message, sent) = (message_of(status), !never_sent(status));
+        self.transport_error(message_of(status), !never_sent(status))
+    }
+
+    /// The wrong node has done nothing, so the call counts as never sent.
+    fn misdirected(&self, refusal: ServerError) -> Error {
+        self.is_misdirected.store(true, Ordering::Relaxed);
+        let mut message = refusal.message;
+        if refusal.code == ErrorCode::ClusterMismatch {
+            message.push_str(". If the cluster was replaced on purpose, restart this program");
+        }
+        self.transport_error(message, false)
+    }
+
+    fn transport_error(&self, message: String, sent: bool) -> Error {
         if let Some(unreachable) = self.unreachable.as_ref().filter(|_| !sent) {
             unreachable.record_failure(&self.address, &message, Instant::now());
         }

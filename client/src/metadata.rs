@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use waymark_proto::ids::ClusterId;
 use waymark_proto::v1 as wire;
 
 /// The last known leader of a partition.
@@ -32,7 +33,7 @@ pub(crate) struct MetadataAnswer {
     /// The address of the node that answered.
     pub(crate) answered_by: Arc<str>,
     pub(crate) version: i64,
-    pub(crate) cluster_id: Vec<u8>,
+    pub(crate) cluster: Option<ClusterId>,
     pub(crate) nodes: BTreeMap<i32, Arc<str>>,
     pub(crate) topics: Vec<TopicView>,
     /// Topics that do not exist or may not be described, each with the node's failure.
@@ -46,7 +47,6 @@ struct KnownTopics {
     /// The address of the node that reported `nodes`.
     answered_by: Arc<str>,
     version: i64,
-    cluster_id: Vec<u8>,
     nodes: BTreeMap<i32, Arc<str>>,
     topics: BTreeMap<Arc<str>, TopicView>,
     names: BTreeMap<[u8; 16], Arc<str>>,
@@ -73,7 +73,6 @@ impl Metadata {
             return false;
         }
         known.version = snapshot.version;
-        known.cluster_id = snapshot.cluster_id;
         if !snapshot.nodes.is_empty() {
             (known.nodes, known.answered_by) = (snapshot.nodes, snapshot.answered_by);
         }

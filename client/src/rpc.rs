@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tonic::transport::Channel;
+use waymark_proto::ids::ClusterId;
 use waymark_proto::v1 as wire;
 use wire::cluster_service_client::ClusterServiceClient;
 use wire::offset_service_client::OffsetServiceClient;
@@ -66,7 +67,11 @@ pub(crate) fn share_service(link: &NodeLink) -> ShareServiceClient<Channel> {
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
 }
 
-pub(crate) async fn limits(link: &NodeLink, timeout: Duration) -> Result<NodeLimits> {
+/// Returns a node's limits, and its cluster if it has one.
+pub(crate) async fn server_info(
+    link: &NodeLink,
+    timeout: Duration,
+) -> Result<(NodeLimits, Option<ClusterId>)> {
     let call = link.call(wire::GetServerInfoRequest::default(), timeout);
     let info = link.answer(cluster_service(link).get_server_info(call).await)?;
     let reported = info.limits.unwrap_or_default();
@@ -75,11 +80,12 @@ pub(crate) async fn limits(link: &NodeLink, timeout: Duration) -> Result<NodeLim
         Ok(reported) if reported > 0 => reported,
         _ => otherwise,
     };
-    Ok(NodeLimits {
+    let limits = NodeLimits {
         window: or(i64::from(reported.producer_window_batches), otherwise.window),
         request_bytes: or(reported.max_request_bytes, otherwise.request_bytes),
         request_batches: or(i64::from(reported.max_request_batches), otherwise.request_batches),
-    })
+    };
+    Ok((limits, ClusterId::from_slice(&info.cluster_id).ok()))
 }
 
 pub(crate) async fn metadata(
@@ -97,6 +103,7 @@ pub(crate) async fn metadata(
     let mut snapshot = MetadataAnswer {
         answered_by: Arc::clone(&link.address),
         version: answer.metadata_version,
+        cluster: ClusterId::from_slice(&answer.cluster_id).ok(),
         nodes: answer
             .nodes
             .iter()

@@ -47,18 +47,21 @@ impl Admin {
     #[doc(hidden)]
     pub async fn read_shard(&self, shard: u32) -> Result<ShardReader> {
         let opened = self.call("reading a shard", |link, _| async move {
-            let answer = self.read_shard_at(&link.address, shard).await;
+            let answer = self.read_shard_at(self.client.bulk_link_to(&link.address)?, shard).await;
             let refusal = answer.as_ref().err().and_then(Error::server_error);
-            match refusal.and_then(|it| grpc_address(&it.leader.as_ref()?.endpoints)) {
-                Some(leader) => self.read_shard_at(&leader, shard).await,
+            let leader = refusal.and_then(|refusal| refusal.leader.as_ref());
+            match leader.and_then(|hint| Some((hint.node_id, grpc_address(&hint.endpoints)?))) {
+                Some((node, address)) => {
+                    let link = self.client.bulk_link_to(&address)?.only_to(node);
+                    self.read_shard_at(link, shard).await
+                }
                 None => answer,
             }
         });
         opened.await
     }
 
-    async fn read_shard_at(&self, address: &str, shard: u32) -> Result<ShardReader> {
-        let link = self.client.bulk_link_to(&address.into())?;
+    async fn read_shard_at(&self, link: NodeLink, shard: u32) -> Result<ShardReader> {
         let mut service = BackupServiceClient::new(link.channel.clone())
             .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE);
         // Each request waits for its response.

@@ -7,6 +7,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Encodable as _, HeaderVersion as _, Request, StrBytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::Instant;
 use waymark_kafka_decoding::{Decoding, Lengths};
 use waymark_proto::tls::TlsError;
 use waymark_proto::transport::{BoxedIo, Dial};
@@ -27,6 +28,7 @@ const FLEXIBLE_HEADER: i16 = 2;
 pub(super) struct BrokerConnection {
     stream: BoxedIo,
     pub(super) address: String,
+    pub(super) opened: Instant,
     served: BTreeMap<i16, RangeInclusive<i16>>,
     correlation: i32,
 }
@@ -42,8 +44,13 @@ impl BrokerConnection {
                 Some(tls) => MirrorError::Unusable(format!("TLS to the source's {address}: {tls}")),
                 None => unreachable(address, error),
             })?;
-        let mut this =
-            Self { stream, address: address.to_owned(), served: BTreeMap::new(), correlation: 0 };
+        let mut this = Self {
+            stream,
+            address: address.to_owned(),
+            opened: Instant::now(),
+            served: BTreeMap::new(),
+            correlation: 0,
+        };
         let versions = this.exchange(&ApiVersionsRequest::default(), 0, LARGEST_GREETING).await?;
         MirrorError::check(versions.error_code, || "name its versions".to_owned())?;
         let each = versions.api_keys.iter();

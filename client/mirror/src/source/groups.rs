@@ -71,6 +71,7 @@ impl SourceCluster {
         let id = GroupId(StrBytes::from_string(group.name.clone()));
         let request = OffsetFetchRequest::default().with_group_id(id).with_topics(None);
         let answer = self.call(&group.coordinator, &request, 5..=7).await?;
+        self.drop_if_misdirected(&group.coordinator, answer.error_code);
         let what = || format!("read the offsets of group {:?}", group.name);
         MirrorError::check(answer.error_code, what)?;
         let mut offsets = Vec::new();

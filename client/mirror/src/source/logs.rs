@@ -92,6 +92,7 @@ impl SourceCluster {
         let mut returned = BTreeMap::new();
         for topic in &answer.responses {
             for data in &topic.partitions {
+                self.drop_if_misdirected(address, data.error_code);
                 returned.insert((topic.topic.as_str(), topic.topic_id, data.partition_index), data);
             }
         }
@@ -125,6 +126,7 @@ impl SourceCluster {
         let answer = self.call(&leader.address, &request, 4..=7).await?;
         let found = answer.topics.first().and_then(|topic| topic.partitions.first());
         let found = found.ok_or_else(|| unanswered(at))?;
+        self.drop_if_misdirected(&leader.address, found.error_code);
         MirrorError::check(found.error_code, || format!("list the offsets of {at}"))?;
         Some(found.offset).filter(|offset| *offset >= 0).ok_or_else(|| unanswered(at))
     }
@@ -148,6 +150,7 @@ impl SourceCluster {
         let answer = self.call(&leader.address, &request, 2..=4).await?;
         let found = answer.topics.first().and_then(|topic| topic.partitions.first());
         let found = found.ok_or_else(|| unanswered(at))?;
+        self.drop_if_misdirected(&leader.address, found.error_code);
         // Before Kafka 2.3 only brokers may ask.
         if found.error_code == ResponseError::ClusterAuthorizationFailed.code() {
             return Ok(None);

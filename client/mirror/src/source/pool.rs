@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
@@ -24,8 +25,9 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 /// After a failure to connect, calls of that broker fail at once for so long.
 const DOWN_TIME: Duration = Duration::from_secs(1);
 const MOST_IDLE: usize = 16;
-/// Brokers and proxies close connections that are idle for minutes.
-const LONGEST_IDLE: Duration = Duration::from_secs(60);
+/// Brokers and proxies close connections that are idle for minutes. A busy one ends too, because
+/// no broker says which it is, and the wrong one lists its own groups without an error.
+const LIFETIME: Duration = Duration::from_secs(60);
 
 /// A cluster that speaks Kafka's protocol.
 #[derive(Debug)]
@@ -37,7 +39,7 @@ pub(crate) struct SourceCluster {
     pub(super) brokers: Mutex<Vec<String>>,
     /// Counts the calls that any broker can answer, so that a stale broker is not asked each time.
     turn: AtomicUsize,
-    idle: Mutex<BTreeMap<String, Vec<(Instant, BrokerConnection)>>>,
+    idle: Mutex<BTreeMap<String, Vec<BrokerConnection>>>,
     down: Mutex<BTreeMap<String, (Instant, MirrorError)>>,
 }
 
@@ -71,9 +73,23 @@ impl SourceCluster {
         let mut idle = self.idle.lock();
         let own = idle.entry(address.to_owned()).or_default();
         if own.len() < MOST_IDLE {
-            own.push((Instant::now(), connection));
+            own.push(connection);
         }
         Ok(response)
+    }
+
+    /// Drops the connections to an address after an error that the wrong broker would give, so that
+    /// the next call resolves the name again.
+    pub(super) fn drop_if_misdirected(&self, address: &str, error_code: i16) {
+        let of_wrong_broker = [
+            ResponseError::NotLeaderOrFollower,
+            ResponseError::NotCoordinator,
+            ResponseError::ReplicaNotAvailable,
+            ResponseError::UnknownTopicOrPartition,
+        ];
+        if of_wrong_broker.iter().any(|error| error.code() == error_code) {
+            self.idle.lock().remove(address);
+        }
     }
 
     /// Calls the known brokers in turn, and then the bootstrap addresses, until one answers.
@@ -116,10 +132,10 @@ impl SourceCluster {
     fn take_idle(&self, address: &str) -> Option<BrokerConnection> {
         let mut idle = self.idle.lock();
         idle.retain(|_, own| {
-            own.retain(|(since, _)| since.elapsed() < LONGEST_IDLE);
+            own.retain(|connection| connection.opened.elapsed() < LIFETIME);
             !own.is_empty()
         });
-        idle.get_mut(address)?.pop().map(|(_, connection)| connection)
+        idle.get_mut(address)?.pop()
     }
 
     fn recent_failure(&self, address: &str) -> Option<MirrorError> {

@@ -79,6 +79,10 @@ impl Membership {
             }
             (Code::NotCoordinator | Code::NotLeader, _) => {
                 let hint = refusal.leader.as_ref().and_then(|hint| self.address(hint));
+                // The open connection to that address may be the one that leads to the wrong node.
+                if let Some(address) = &hint {
+                    self.core.client.abandon_session(address);
+                }
                 let not_before = Instant::now() + pause.min(LEADER_PAUSE);
                 self.link = CoordinatorLink::Down { not_before, hint };
             }

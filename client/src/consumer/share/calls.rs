@@ -70,7 +70,7 @@ async fn try_settle(
     call: &mut SettleCall,
 ) -> Result<wire::SettleResponse> {
     let address = core.client.metadata().address(node).ok_or_else(|| stale_metadata(""))?;
-    let link = core.client.session_link(&address)?;
+    let link = core.client.session_link(&address)?.only_to(node);
     let request = wire::SettleRequest {
         group_id: core.group.clone(),
         member_id: core.member.clone(),
