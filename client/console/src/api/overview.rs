@@ -94,6 +94,17 @@ fn problems(
     all
 }
 
+/// A group whose lag is unknown may be at risk, so the page must not call the cluster healthy.
+fn unmeasured_lag(listed: &ListedGroups) -> Option<Value> {
+    let is_unknown = |lag: Option<&GroupLag>| lag.is_none_or(|lag| lag.unknown() > 0);
+    let message = match listed.groups.iter().filter(|(_, lag)| is_unknown(lag.as_ref())).count() {
+        0 if listed.silent_nodes.is_empty() => return None,
+        0 => "not every node has listed its groups".to_owned(),
+        count => format!("it could not be measured for {count} of the groups"),
+    };
+    Some(json!({ "message": message }))
+}
+
 fn sum(topics: Option<&Vec<ListedTopic>>, of: fn(&PartitionTotals) -> usize) -> Option<usize> {
     topics?.iter().map(|it| it.totals.as_ref().map(of)).sum()
 }
@@ -116,7 +127,9 @@ pub(super) async fn overview(call: &ApiCall) -> ApiResult {
         return Err(error.clone());
     }
     let errors = [health.as_ref().err(), topics.as_ref().err(), groups.as_ref().err()];
-    let unknown = json!({ "health": errors[0], "topics": errors[1], "groups": errors[2] });
+    let lag = groups.as_deref().ok().and_then(unmeasured_lag);
+    let unknown =
+        json!({ "health": errors[0], "topics": errors[1], "groups": errors[2], "lag": lag });
     let (layout, topics, groups) =
         (layout.as_deref().ok(), topics.as_deref().ok(), groups.as_deref().ok());
     let offline = sum(topics, |it| it.offline).or_else(|| {
@@ -158,4 +171,15 @@ pub(super) async fn find(call: &ApiCall) -> ApiResult {
         "topics": shortest(&mut topics.iter().map(|it| &it.listing.name)),
         "groups": shortest(&mut groups.groups.iter().map(|(it, _)| &it.group)),
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lag_is_unknown_unless_all_groups_were_seen() {
+        let gap = |silent_nodes| unmeasured_lag(&ListedGroups { groups: Vec::new(), silent_nodes });
+        assert!(gap(Vec::new()).is_none() && gap(vec![2]).is_some());
+    }
 }
