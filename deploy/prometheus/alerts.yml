@@ -27,7 +27,7 @@ groups:
           severity: warning
         annotations:
           summary: "the clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off"
-          description: Set it and keep it synchronised. As a leader, the node refuses records whose timestamps are too far from its clock.
+          description: Set it and keep it synchronised. As a leader, the node dates and checks records by it, unless a majority is minutes away.
 
       - alert: WaymarkOfflinePartitions
         expr: max(waymark_partitions_offline) > 0
@@ -71,7 +71,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
-          description: Shorten the retention of large topics, or give it a larger disk.
+          description: Give it a larger disk, tier large topics, or shorten the retention of those that are not tiered.
 
       - alert: WaymarkDiskFullSoon
         expr: predict_linear(waymark_disk_free_bytes[6h], 24 * 3600) < 0

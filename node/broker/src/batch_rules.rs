@@ -7,6 +7,7 @@ use waymark_node_state::batch::BatchHeader;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 
+use super::refusal::no_leader;
 use super::time_limits::check_time;
 use super::{BrokerCore, batch_validation};
 
@@ -42,9 +43,15 @@ impl BrokerCore {
         if log_append_time {
             return Ok(batch);
         }
-        let now_ms = self.env.clock.now_ms();
-        let checked = self.catalog(|catalog| check_time(catalog, topic, version, times, now_ms))?;
-        if let Err(mut failure) = checked {
+        let check_at =
+            |now_ms| self.catalog(|catalog| check_time(catalog, topic, version, times, now_ms));
+        if let Err(mut failure) = check_at(self.env.clock.now_ms())? {
+            // If all clocks have jumped, as after a suspension, the next heartbeats will say so.
+            if check_at(self.own_clock.now_ms())?.is_ok() {
+                return Err(no_leader(
+                    "the timestamps fit this node's clock, but not those of most nodes: `waymark cluster health` names the wrong clock",
+                ));
+            }
             if failure.code == FailureCode::InvalidTimestamp {
                 batch_validation::name_untimely_records(&batch, &mut failure);
                 self.log_refused_timestamp(topic, &failure);

@@ -27,6 +27,7 @@
 //! | `cluster` | node liveness, leaders, health and replica comparison |
 //! | `balance` | where replicas and leaders belong as nodes join and leave |
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
+//! | `checked_clock`, `future_times` | the time of an append, and notes on times that keep records |
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
 //! | `tiering` | uploads to the bucket, the claim on it, and sweeps |
 //! | `mirror` | topics that copy those of another cluster |
@@ -50,12 +51,14 @@ mod batch_rules;
 mod batch_validation;
 mod batcher;
 mod change_notifier;
+mod checked_clock;
 mod cluster;
 mod committed_reads;
 mod compaction;
 mod disk_full;
 mod follower_leases;
 mod follower_reads;
+mod future_times;
 pub mod groups;
 mod idle_producers;
 pub mod limits;
@@ -117,6 +120,7 @@ use waymark_node_consensus::Consensus;
 use waymark_node_consensus::env::Env;
 use waymark_node_state::Feature;
 use waymark_node_state::access::AuditRecord;
+use waymark_proto::environment::Clock;
 use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
 /// The settings that the broker reads, and what the node derives for it.
@@ -167,7 +171,10 @@ struct BrokerCore {
     node: NodeId,
 
     consensus: Consensus,
+    /// Its clock is checked against the majority's.
     env: Env,
+    /// The machine's clock, for comparisons with those of other nodes.
+    own_clock: Arc<dyn Clock>,
     options: BrokerOptions,
     notifier: Arc<ChangeNotifier>,
     /// The bytes of admitted batches that have no outcome yet.
@@ -216,10 +223,13 @@ impl Broker {
         notifier: Arc<ChangeNotifier>,
         options: BrokerOptions,
     ) -> Self {
+        let own_clock = Arc::clone(&env.clock);
+        let clock = checked_clock::CheckedClock::new(Arc::clone(&own_clock), consensus.clone());
         let core = BrokerCore {
             node,
             consensus,
-            env,
+            env: Env { clock: Arc::new(clock), ..env },
+            own_clock,
             options,
             notifier,
             pending: AtomicUsize::new(0),
@@ -247,6 +257,12 @@ impl Broker {
         Self { core: Arc::new(core), audit: None }
     }
 
+    /// Returns the clock that dates records: this node's, unless a majority is far from it.
+    #[must_use]
+    pub fn clock(&self) -> Arc<dyn Clock> {
+        Arc::clone(&self.core.env.clock)
+    }
+
     /// Returns a topic's name from the local catalog.
     #[must_use]
     pub fn name_of(&self, topic: waymark_proto::ids::TopicId) -> Option<String> {
@@ -261,6 +277,7 @@ impl Broker {
             cluster::peer_reports::ask_peers(&self.core),
             cluster::peer_reports::publish_metadata_version(&self.core),
             retention::run(&self.core),
+            Box::pin(future_times::run(&self.core)),
             Box::pin(producer_limit::run(&self.core)),
             compaction::run(self),
             Box::pin(balance::controller::run(self)),

@@ -48,7 +48,7 @@ pub(super) async fn run(core: &Arc<BrokerCore>) {
 impl BrokerCore {
     /// Returns the majority time against which record age is measured, Unix ms (S18).
     pub(super) fn agreed_clock(&self) -> Option<i64> {
-        let own_ms = self.env.clock.now_ms();
+        let own_ms = self.own_clock.now_ms();
         agreed_clock(own_ms, &self.consensus.peers(), self.consensus.members().count())
     }
 }
@@ -120,7 +120,7 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
 }
 
 /// Returns the segments of both tiers. A bundle has its date in place of its largest timestamp.
-fn dated_by_bundles(shard: &Shard, at: TopicPartition) -> Vec<SegmentInfo> {
+pub(super) fn dated_by_bundles(shard: &Shard, at: TopicPartition) -> Vec<SegmentInfo> {
     let of_view = |view: PartitionView<'_>| {
         let mut segments = shard.segments_in(at, &view);
         let bundles = view.remote.into_iter().flat_map(RemoteLog::bundles);

@@ -21,7 +21,7 @@ const LARGEST_SKEW_MS: u64 = 2_000;
 const LOGGED_AFTER: Duration = Duration::from_secs(5);
 /// The interval at which a lasting skew, or the refusal of timestamps, is logged again.
 const LOGGED_AGAIN: Duration = Duration::from_secs(600);
-const REMEDY: &str = "Set the clock and keep it synchronised (NTP): a leader refuses records whose timestamps are too far from its clock";
+const REMEDY: &str = "Set the clock and keep it synchronised (NTP): a leader dates and checks records by its own clock, unless a majority is minutes away from it";
 
 /// The clocks of this node and of those that it has heard lately.
 #[derive(Debug)]
@@ -130,7 +130,7 @@ impl Broker {
 
 impl BrokerCore {
     pub(super) fn clocks(&self) -> NodeClocks {
-        let own_ms = self.env.clock.now_ms();
+        let own_ms = self.own_clock.now_ms();
         let others = self.consensus.peers().into_iter().filter_map(|(node, heard)| {
             let age = Some(heard.at.elapsed()).filter(|age| *age <= SILENCE)?;
             let there = heard.heartbeat.clock_ms.saturating_add(age.as_millis().try_into().ok()?);
@@ -173,7 +173,7 @@ impl BrokerCore {
         drop(log);
         tracing::warn!(
             topic = self.topic_name(topic), reason = %failure, timestamp_ms = failure.actual,
-            clock_ms = self.env.clock.now_ms(),
+            clock_ms = self.own_clock.now_ms(),
             "this node refuses records for their timestamps: check its clock and the producer's"
         );
     }

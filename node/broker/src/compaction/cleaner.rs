@@ -3,7 +3,6 @@
 use tokio::time::Instant;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
-use waymark_node_consensus::PeerInfo;
 use waymark_node_state::compaction::{CompactionStep, FinishedPass};
 use waymark_node_state::majority;
 use waymark_node_storage::bundles::PartitionTurn;
@@ -13,6 +12,7 @@ use super::pass::{Pass, PassError};
 use super::plan::{CompactedLog, Limit};
 use super::rewrite::rewrite;
 use super::scan::{Removals, find_removals};
+use crate::checked_clock::{FAR_MS, sorted_clocks};
 
 impl Pass<'_> {
     pub(super) fn log(&self) -> Result<CompactedLog, PassError> {
@@ -37,14 +37,8 @@ impl Pass<'_> {
     /// the clocks of a majority too, and one node is in both. So that node's clock has measured the
     /// whole `delete.retention.ms`, however far the clocks are apart.
     fn mark_time_ms(&self) -> Result<i64, PassError> {
-        let by_now = |(_, peer): (_, PeerInfo)| {
-            let since = i64::try_from(peer.at.elapsed().as_millis()).unwrap_or(i64::MAX);
-            peer.heartbeat.clock_ms.saturating_add(since)
-        };
         let consensus = &self.core.consensus;
-        let mut clocks: Vec<i64> = consensus.peers().into_iter().map(by_now).collect();
-        clocks.push(self.core.env.clock.now_ms());
-        clocks.sort_unstable();
+        let clocks = sorted_clocks(self.core.own_clock.now_ms(), consensus);
         let last = majority::least(consensus.members().count()) - 1;
         clocks.get(last).copied().ok_or(PassError::Interrupted)
     }
@@ -56,10 +50,13 @@ impl Pass<'_> {
         Ok(appended.map_or(0, |appended| now_ms.saturating_sub(appended)))
     }
 
-    /// Returns whether the first record from `offset` on is older than the maximum lag.
+    /// Returns whether the first record from `offset` on is older than the maximum lag. One that a
+    /// wrong clock has dated in the future may be.
     async fn is_overdue(&self, log: &CompactedLog, offset: i64) -> Result<bool, PassError> {
         let (most, offset) = (log.policy.max_lag_ms, offset.max(log.log_start));
-        Ok(most < i64::MAX && offset < log.next_offset && self.age_ms(offset).await? >= most)
+        Ok(most < i64::MAX
+            && offset < log.next_offset
+            && !(-FAR_MS..most).contains(&self.age_ms(offset).await?))
     }
 
     /// Returns the partition with only the segments that a pass may rewrite, and what ends them.

@@ -10,6 +10,7 @@ mod counting;
 mod disk;
 pub(super) mod fixture;
 mod full;
+mod future_times;
 mod grouping;
 mod guarding;
 mod holding;

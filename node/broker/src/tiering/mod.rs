@@ -7,6 +7,7 @@
 //! | `status` | what this node knows of its bucket, and its reports |
 //! | `claim` | the proof that the cluster's folder is its own, and the same on all nodes |
 //! | `limits` | how large a bundle may grow |
+//! | `pressure` | which segments leave early because disks fill |
 //! | `upload` | which segments leave, and moving them |
 //! | `sweep` | finding and deleting garbage |
 //! | `repair` | writing a damaged bundle again |
@@ -20,6 +21,7 @@ mod damage;
 mod inspection;
 mod limits;
 mod neighbours;
+mod pressure;
 mod repair;
 mod status;
 mod sweep;

@@ -17,7 +17,9 @@ use waymark_proto::ids::TopicPartition;
 
 use super::damage::PartitionBundles;
 use super::limits::BundleLimits;
+use super::pressure::DiskPressure;
 use crate::BrokerCore;
+use crate::checked_clock::FAR_MS;
 use crate::retention::{self, NO_TIME, PROPOSAL_TIME};
 
 /// The partitions that a node uploads at a time.
@@ -26,6 +28,8 @@ const AT_ONCE: usize = 4;
 const UPLOAD_BYTES: u64 = 256 << 20;
 /// Rounds follow `broker.retention_interval` only up to this, because a disk fills in less.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+/// The pause between rounds while a disk fills.
+const URGENT_PAUSE: Duration = Duration::from_secs(2);
 /// How long an upload, a pass or a sweep waits for another one to leave a partition.
 const TURN_PATIENCE: Duration = Duration::from_secs(5);
 
@@ -62,8 +66,8 @@ struct Upload<'a> {
     store: &'a BundleStore,
     shard: Shard,
     at: TopicPartition,
-    /// Whether a voter's disk is filling up.
-    is_urgent: bool,
+    /// While a voter's disk fills, all sealed segments leave, and an active one of this size.
+    sealing_bytes: Option<u64>,
 }
 
 impl BrokerCore {
@@ -86,7 +90,18 @@ pub(super) async fn run(core: &BrokerCore, store: &BundleStore) {
         let attempts = stream::iter(attempts).buffer_unordered(AT_ONCE);
         let has_more = attempts.fold(false, |any, has_more| async move { any || has_more }).await;
         if !has_more {
-            sleep(core.options.settings.retention_interval.min(LONGEST_PAUSE)).await;
+            pause(core).await;
+        }
+    }
+}
+
+async fn pause(core: &BrokerCore) {
+    let mut left = core.options.settings.retention_interval.min(LONGEST_PAUSE);
+    loop {
+        sleep(left.min(URGENT_PAUSE)).await;
+        left = left.saturating_sub(URGENT_PAUSE);
+        if left.is_zero() || DiskPressure::of(core).is_anywhere() {
+            return;
         }
     }
 }
@@ -94,18 +109,18 @@ pub(super) async fn run(core: &BrokerCore, store: &BundleStore) {
 /// Returns the partitions that have something to upload and may do so, and notes the backlog.
 async fn with_backlog<'a>(core: &'a BrokerCore, store: &'a BundleStore) -> Vec<Upload<'a>> {
     let (mut uploads, mut backlog_bytes, mut held_back) = (Vec::new(), 0, None);
-    let filling = core.filling_disks();
+    let pressure = DiskPressure::of(core);
     for shard in core.led_shards() {
         let tiered: Vec<TopicPartition> = shard.read(|state| {
             let tiered = state.partitions().filter(|(_, view)| view.settings.tiering.is_some());
             tiered.map(|(at, _)| at).collect()
         });
-        let is_urgent = shard.voters().iter().flatten().any(|node| filling.contains(node));
+        let sealing_bytes = pressure.sealing_bytes(core, &shard);
         let refusal = core.check_may_upload(&shard).err();
         for at in tiered {
             // Most plans wait for nothing, and a node may lead thousands of partitions.
             tokio::task::yield_now().await;
-            let upload = Upload { core, store, shard: shard.clone(), at, is_urgent };
+            let upload = Upload { core, store, shard: shard.clone(), at, sealing_bytes };
             let Some(plan) = upload.plan().await else { continue };
             backlog_bytes += plan.due.iter().map(|segment| segment.bytes).sum::<u64>();
             match &refusal {
@@ -146,12 +161,30 @@ impl Upload<'_> {
         let limits = PartitionSettings { retention_ms, retention_bytes, ..plan.settings.clone() };
         let (mut dated, clock) = (plan.due.clone(), self.core.agreed_clock());
         if let Some(horizon) = retention::horizon(&limits, clock) {
-            retention::date(&self.shard, self.at, log_start, &mut dated, horizon).await;
+            self.date(log_start, &mut dated, horizon).await;
         }
         let expired = retention::due(&dated.iter().collect::<Vec<_>>(), &limits, clock).len();
-        let sealed = plan.due.partition_point(|segment| segment.next_offset <= plan.sealed_end);
-        plan.due.truncate(if self.is_urgent { expired.max(sealed) } else { expired });
+        let urgent = self.sealing_bytes.map_or(0, |bytes| {
+            plan.due.partition_point(|segment| {
+                segment.next_offset <= plan.sealed_end || segment.bytes >= bytes
+            })
+        });
+        plan.due.truncate(expired.max(urgent));
         (!plan.due.is_empty()).then_some(plan)
+    }
+
+    /// Dates segments as retention does, but by their last append at the latest. Leaving early
+    /// loses nothing, so one that a wrong clock has dated in the future counts as old.
+    async fn date(&self, log_start: i64, segments: &mut [SegmentInfo], horizon: i64) {
+        for segment in segments.iter_mut().filter(|segment| segment.max_timestamp >= horizon) {
+            segment.max_timestamp = NO_TIME;
+        }
+        retention::date(&self.shard, self.at, log_start, segments, horizon).await;
+        let future = self.core.env.clock.now_ms().saturating_add(FAR_MS)..i64::MAX;
+        for segment in segments.iter_mut().filter(|segment| future.contains(&segment.max_timestamp))
+        {
+            segment.max_timestamp = i64::MIN;
+        }
     }
 
     /// Plans the due segments that are sealed. Seals the active one if no other is left.

@@ -95,6 +95,42 @@ async fn a_topic_without_local_limits_keeps_a_day_unless_the_disk_fills() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_large_active_segment_leaves_a_disk_that_fills() {
+    let tiered = Tiered::start(&[("local.retention.ms", "-2")]).await;
+    for _ in 0..20 {
+        tiered.node.append(to(0, timed(1, 60_000, NOON, None))).await.unwrap();
+    }
+    sleep(5 * SECOND).await;
+    assert_eq!(tiered.spans(), []);
+    tiered.node.disk.set_free(1 << 30);
+    sleep(5 * SECOND).await;
+    assert_eq!(tiered.spans(), [(0, 20)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_active_segment_leaves_while_records_are_refused() {
+    let tiered = Tiered::start(&[("local.retention.ms", "-2")]).await;
+    tiered.fill(1).await;
+    tiered.node.disk.set_free(900 << 20);
+    sleep(5 * SECOND).await;
+    assert_eq!(tiered.spans(), [(0, 5)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_time_in_the_future_keeps_segments_on_the_disk() {
+    let next_year = NOON + 365 * 24 * HOUR_MS;
+    for clock_ms in [NOON, next_year] {
+        let tiered = Tiered::start(&[("message.timestamp.after.max.ms", "99999999999")]).await;
+        tiered.node.clock.set(clock_ms);
+        tiered.node.append(to(0, timed(1, 100, next_year, None))).await.unwrap();
+        tiered.node.clock.set(NOON + 5);
+        tiered.fill(1).await;
+        tiered.age().await;
+        assert_eq!(tiered.spans().last().map(|(_, end)| *end), Some(6), "appended at {clock_ms}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_limit_of_local_bytes_keeps_the_newest_segments() {
     let tiered =
         Tiered::start(&[("local.retention.ms", "-2"), ("local.retention.bytes", "1500")]).await;
