@@ -140,7 +140,10 @@ pub(super) fn given_id(headers: &HeaderMap) -> Option<Arc<str>> {
     fit.then(|| id.into())
 }
 
-fn check_cluster(headers: &HeaderMap, cluster: Option<ClusterId>) -> Result<(), Failure> {
+pub(super) fn check_cluster(
+    headers: &HeaderMap,
+    cluster: Option<ClusterId>,
+) -> Result<(), Failure> {
     let Some(meant) = headers.get(CLUSTER_ID) else { return Ok(()) };
     let meant: Option<ClusterId> = meant.to_str().ok().and_then(|text| text.parse().ok());
     let Some(meant) = meant else {
@@ -148,9 +151,10 @@ fn check_cluster(headers: &HeaderMap, cluster: Option<ClusterId>) -> Result<(), 
     };
     match cluster {
         Some(cluster) if cluster == meant => Ok(()),
-        Some(cluster) => {
-            Err(refuse(FailureCode::ClusterMismatch, format!("this is cluster {cluster}")))
-        }
+        Some(cluster) => Err(refuse(
+            FailureCode::ClusterMismatch,
+            format!("this is cluster {cluster}, not cluster {meant}"),
+        )),
         None => Err(refuse(FailureCode::NoLeader, UNFORMED)),
     }
 }

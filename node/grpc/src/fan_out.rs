@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use http::{Extensions, HeaderMap, HeaderName, HeaderValue};
 use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
 use tonic::{Request, Status};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
@@ -20,6 +19,7 @@ use super::authentication::vouch;
 use super::call::{CallContext, REQUEST_ID, REQUIRE};
 use super::convert::cluster::node_number;
 use super::forwarding::silenced;
+use super::node_channels::NodeChannel;
 use super::node_clients;
 use super::refusal::refuse;
 use super::status::whole_call;
@@ -72,7 +72,7 @@ pub(super) async fn ask_leaders<Q, A, F>(
     call: &CallContext,
     queries: &[Q],
     answers: &mut [A],
-    ask: impl Fn(Channel, Request<Vec<Q>>) -> F,
+    ask: impl Fn(NodeChannel, Request<Vec<Q>>) -> F,
 ) -> Result<(), Status>
 where
     Q: Clone,
@@ -100,7 +100,7 @@ pub(super) async fn ask_other_leaders<Q, A, F>(
     call: &CallContext,
     queries: &[Q],
     answers: &mut [A],
-    ask: impl Fn(Channel, Request<Vec<Q>>) -> F,
+    ask: impl Fn(NodeChannel, Request<Vec<Q>>) -> F,
 ) where
     Q: Clone,
     A: ItemAnswer,
@@ -136,7 +136,7 @@ pub(super) async fn ask_every_node<Q, A, F>(
     api: &Api,
     call: &CallContext,
     question: Q,
-    ask: impl Fn(Channel, Request<Q>) -> F,
+    ask: impl Fn(NodeChannel, Request<Q>) -> F,
 ) -> Vec<(i32, Option<A>)>
 where
     Q: Clone,
@@ -201,7 +201,7 @@ fn request<Q>(call: &CallContext, part: Q) -> Request<Q> {
 
 /// Asks another node for the offsets of partitions that it leads.
 pub(super) async fn list_offsets_elsewhere(
-    channel: Channel,
+    channel: NodeChannel,
     part: Request<Vec<v1::OffsetQuery>>,
 ) -> Result<Vec<v1::OffsetAnswer>, Status> {
     let part = part.map(|queries| v1::ListOffsetsRequest { queries });

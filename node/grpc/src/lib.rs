@@ -15,6 +15,7 @@
 //! | `backup` | reading shards for a backup |
 //! | `budget` | counting requests and responses against the memory that all clients share |
 //! | `topic_refs` | resolving topic references |
+//! | `addressee` | refusing calls that were meant for another node or cluster |
 //! | `forwarding`, `fan_out`, `node_channels`, `node_clients` | forwarding a call, or its items, to the leader |
 //! | `other_nodes` | calls to another node for the Kafka listener |
 //! | `produce`, `produce_stream`, `receipt_order` | appending |
@@ -27,6 +28,7 @@
 //! | `convert` | wire ⇄ domain |
 
 mod access;
+mod addressee;
 mod atomic_write;
 mod audit;
 mod authentication;

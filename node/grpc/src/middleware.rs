@@ -34,12 +34,12 @@ use super::authentication::{
 use super::budget::counted_response;
 use super::call::{CallContext, REQUEST_ID, given_id};
 use super::certificate_check::check_certificate;
-use super::forwarding;
 use super::methods::{Method, Needs, method};
 use super::refusal::{UNFORMED, refuse, unsupported};
 use super::status::{for_first_version, translated, whole_call};
 use super::throttling::check_quotas;
 use super::{Api, ApiParts, ApiShared};
+use super::{addressee, forwarding};
 
 /// The listener at which services are served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,6 +128,12 @@ where
         id: &Arc<str>,
     ) -> Result<Response<Body>, Failure> {
         let (head, body) = request.into_parts();
+        let cluster = *self.shared.parts.cluster.borrow();
+        if let Some(refusal) =
+            addressee::refusal(&head.headers, method, self.shared.parts.node, cluster)
+        {
+            return Ok(refusal);
+        }
         let account = head.extensions.get().cloned().unwrap_or_else(Account::detached);
         let guard = admit(&self.shared.parts, self.entrance, &head, &account, method).await?;
         let (caller, api) = (guard.caller().clone(), Api::new(&self.shared, guard));

@@ -5,7 +5,6 @@ use http::{HeaderMap, HeaderValue};
 use tokio::time::Instant;
 use tonic::Request;
 use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
 use waymark_node_broker::admin::GroupCommit;
 use waymark_node_broker::other_nodes::{NodeCall, OtherNodes};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -17,12 +16,12 @@ use super::call::{FOR_KAFKA, REQUEST_ID};
 use super::convert::cluster::node_number;
 use super::convert::offsets::group_commit;
 use super::convert::topics::id_bytes;
-use super::node_channels::NodeChannels;
+use super::node_channels::{NodeChannel, NodeChannels};
 use super::node_clients;
 use super::refusal::refuse;
 
 impl NodeChannels {
-    fn channel_to(&self, node: NodeId) -> Result<Channel, Failure> {
+    fn channel_to(&self, node: NodeId) -> Result<NodeChannel, Failure> {
         self.to_node(node).ok_or_else(|| not_reached(node, "its address is not known"))
     }
 }

@@ -156,7 +156,7 @@ fn part(
 }
 
 async fn append_elsewhere(
-    mut client: RecordServiceClient<tonic::transport::Channel>,
+    mut client: RecordServiceClient<super::node_channels::NodeChannel>,
     parts: Request<Vec<v1::AppendRequest>>,
 ) -> Result<Vec<v1::AppendedRecords>, Status> {
     let (metadata, _, parts) = parts.into_parts();

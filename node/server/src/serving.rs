@@ -12,6 +12,7 @@ use waymark_node_consensus::env::Env;
 use waymark_node_grpc::{ApiParts, NodeChannels, routes};
 use waymark_node_kafka::{KafkaListener, KafkaParts, ListenerSettings};
 use waymark_node_registry::RegistryParts;
+use waymark_proto::environment::Clock;
 use waymark_proto::ids::NodeId;
 use waymark_proto::transport::Accept;
 
@@ -27,6 +28,8 @@ pub(super) struct Serving<'a> {
     tls: Option<Arc<Tls>>,
     budget: Budget,
     channels: Arc<NodeChannels>,
+    /// Dates the records that have no timestamp.
+    clock: Arc<dyn Clock>,
     pub(super) access: Arc<AccessControl>,
     /// Signals to client streams that shutdown has begun.
     pub(super) draining: CancellationToken,
@@ -57,10 +60,13 @@ impl<'a> Serving<'a> {
             access.copy_revoked(&tls.revoked.0, 0);
         }
         let peers = config.is_secured().then(|| consensus.directory().clone());
-        let channels = Arc::new(NodeChannels::new(Arc::clone(&env.dial), broker, peers));
+        let clock = broker.clock();
+        let channels =
+            NodeChannels::new(Arc::clone(&env.dial), broker, peers, consensus.cluster_id());
+        let channels = Arc::new(channels);
         let (budget, draining) = (options::clients(config), CancellationToken::new());
         log_openness(config);
-        Self { config, env, consensus, tls, budget, channels, access, draining }
+        Self { config, env, consensus, tls, budget, channels, clock, access, draining }
     }
 
     fn acceptor(&self, port: Port) -> Option<Arc<dyn Accept>> {
@@ -83,7 +89,7 @@ impl<'a> Serving<'a> {
             budget: self.budget.clone(),
             channels: Arc::clone(&self.channels),
             random: Arc::clone(&env.random),
-            clock: Arc::clone(&env.clock),
+            clock: Arc::clone(&self.clock),
             draining: self.draining.clone(),
         };
         let (for_clients, for_peers) = routes(parts, consensus.peer_routes());

@@ -81,3 +81,4 @@ mod unreachable;
 mod upgrade;
 mod usual_names;
 mod wires;
+mod wrong_addresses;

@@ -8,7 +8,6 @@ mod session;
 
 use futures::future::join_all;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::groups::coordinator::{GroupSummary, MemberId, SharedGroups};
@@ -27,6 +26,7 @@ use super::fan_out::{ask_leaders, ask_other_leaders};
 use super::node_clients;
 use super::refusal::{invalid, refuse};
 use super::topic_refs::{bounded, bounded_groups};
+use crate::node_channels::NodeChannel;
 
 #[async_trait::async_trait]
 impl GroupService for Api {
@@ -167,7 +167,7 @@ impl GroupService for Api {
         let name_of = |at| self.topic_name_of(at);
         let reported = names.iter().zip(measured).map(|(name, lag)| group_lag(name, lag, &name_of));
         let mut groups: Vec<v1::GroupLag> = reported.collect();
-        let ask = |channel: Channel, part: Request<Vec<String>>| async move {
+        let ask = |channel: NodeChannel, part: Request<Vec<String>>| async move {
             let part = part.map(|group_ids| v1::GetLagRequest { group_ids, ..Default::default() });
             let answer = node_clients::groups(channel).get_lag(part).await?;
             Ok::<_, Status>(answer.into_inner().groups)

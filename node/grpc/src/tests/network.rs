@@ -63,6 +63,14 @@ impl TestNetwork {
         Self { unformed: true, ..Self::default() }
     }
 
+    /// Lets each address lead new connections to the node of the other.
+    pub(super) fn exchange(&self, one: &str, other: &str) {
+        let mut listeners = self.listeners.lock();
+        let first = listeners[one].clone();
+        let second = listeners.insert(other.to_owned(), first).expect("a listener");
+        listeners.insert(one.to_owned(), second);
+    }
+
     /// Serves a node that leads these partitions.
     pub(super) fn serve(&self, number: u32, partitions: &[i32]) -> Served {
         let (node, address) = (NodeId(number), format!("n{number}:7001"));
@@ -71,13 +79,19 @@ impl TestNetwork {
         let groups = Arc::new(FakeGroups::new(node));
         let draining = CancellationToken::new();
         let budget = Budget::new(Connections::new(1_000, ""), 0);
+        let cluster = watch::Sender::new((!self.unformed).then_some(CLUSTER)).subscribe();
         let parts = ApiParts {
             node,
-            cluster: watch::Sender::new((!self.unformed).then_some(CLUSTER)).subscribe(),
+            cluster: cluster.clone(),
             access: open_access(&fake, &groups),
             policy: ClientPolicy::default(),
             budget: budget.clone(),
-            channels: Arc::new(NodeChannels::new(Arc::new(self.clone()), fake.clone(), None)),
+            channels: Arc::new(NodeChannels::new(
+                Arc::new(self.clone()),
+                fake.clone(),
+                None,
+                cluster,
+            )),
             random: Arc::new(Random::seeded(u64::from(number))),
             clock: Arc::new(Noon),
             draining: draining.clone(),

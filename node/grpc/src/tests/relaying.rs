@@ -1,20 +1,23 @@
 //! Tests forwarding: of whole calls, of single items, and to nodes that do not respond.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Request;
 use waymark_node_base::mutants;
 use waymark_proto::failure::LeaderHint;
-use waymark_proto::ids::NodeId;
+use waymark_proto::ids::{ClusterId, NodeId};
+use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 use waymark_proto::v1::record_service_client::RecordServiceClient;
 use waymark_proto::{rpc_status, v1};
 
 use super::code_of;
-use super::network::{Served, TestNetwork};
-use crate::node_clients;
+use super::network::{CLUSTER, Served, TestNetwork};
+use crate::{NodeChannels, node_clients};
 
 /// Serves two nodes that lead these partitions. The first forwards everything else to the second.
 fn two_nodes(first: &[i32], second: &[i32]) -> (Served, Served) {
@@ -208,7 +211,7 @@ async fn a_partition_that_is_named_twice_has_its_committed_offset_both_times() {
 #[tokio::test(start_paused = true)]
 async fn a_node_takes_an_answer_above_four_mebibytes_from_another() {
     let other = TestNetwork::default().serve(1, &[0]);
-    let mut client = node_clients::offsets(other.channel);
+    let mut client = OffsetServiceClient::new(other.channel).max_decoding_message_size(MAX_MESSAGE);
     let mut commit = commit();
     commit.offsets[0].metadata = Some("m".repeat(4_000));
     client.commit_offsets(commit.clone()).await.expect("an answer");
@@ -217,4 +220,28 @@ async fn a_node_takes_an_answer_above_four_mebibytes_from_another() {
         v1::FetchOffsetsRequest { group_id: commit.group_id, partitions, ..Default::default() };
     let answer = client.fetch_offsets(request).await.expect("an answer").into_inner();
     assert!(prost::Message::encoded_len(&answer) > 4 << 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_forwarded_call_is_served_only_by_its_node_and_follows_the_name() {
+    let network = TestNetwork::default();
+    let two = network.serve(2, &[0]);
+    let three = network.serve(3, &[0]);
+    let (cluster, known) = watch::channel(Some(CLUSTER));
+    let channels = NodeChannels::new(Arc::new(network.clone()), two.fake.clone(), None, known);
+    let is_served = async || {
+        let mut request = Request::new(commit());
+        request.metadata_mut().insert("waymark-hop", 1.into());
+        // An older program forwards the node that its client has named.
+        request.metadata_mut().insert("waymark-node-id", 1.into());
+        let channel = channels.to(&two.hint.address).expect("a channel");
+        node_clients::offsets(channel).commit_offsets(request).await.is_ok()
+    };
+    network.exchange(&two.hint.address, &three.hint.address);
+    assert!(!is_served().await);
+    network.exchange(&two.hint.address, &three.hint.address);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(is_served().await);
+    cluster.send_replace(Some(ClusterId([1; 16])));
+    assert!(!is_served().await);
 }
