@@ -1,8 +1,8 @@
-//! What `waymark cluster health` tells an operator who has lost two of three nodes.
+//! What `waymark cluster health` tells an operator who has lost two of three nodes, or their links.
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, eventually, serves};
 use crate::commands::waymark;
 
 /// Waits until the health report of a node contains all of `words`, and returns it.
@@ -60,4 +60,20 @@ async fn health_says_that_the_majority_is_lost_and_its_remedy_helps() {
     cluster.boot(1);
     cluster.ready().await;
     assert_eq!(cluster.run("cluster health --wait 2m"), "healthy\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cut_between_two_other_nodes_is_not_healthy_and_a_node_that_is_cut_off_is_not_ready() {
+    let cluster = Cluster::start_wired("").await;
+    cluster.wires().cut_between(2, 3);
+    unhealthy(&cluster, 1, &["node 2: its calls do not reach node 3"]).await;
+    let readiness = async |wanted: bool| {
+        let is_ready = serves(&cluster.address(3)).await;
+        if is_ready == wanted { Ok(()) } else { Err(is_ready) }
+    };
+    cluster.wires().cut_off(3);
+    eventually("node 3 is not ready", async || readiness(false).await).await;
+    cluster.wires().join(3);
+    eventually("node 3 is ready", async || readiness(true).await).await;
+    cluster.run("cluster health --wait 1m");
 }

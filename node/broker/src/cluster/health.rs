@@ -17,6 +17,7 @@ use waymark_proto::ids::{NodeId, ShardId};
 use super::leaders::ShardLocation;
 use super::lost_majority::{self, Circumstances};
 use super::node_faults::{self, AWAIT_ELECTION, NodeFault};
+use super::peer_reports::BROKEN_AFTER;
 use super::shard_contents::ShardContents;
 use super::shared_addresses;
 use crate::BrokerCore;
@@ -66,10 +67,13 @@ impl BrokerCore {
             subject: format!("node {}", self.node),
             message: other.to_string(),
         }));
+        problems.extend(self.broken_links(&reports));
         let reported = reports.into_values().flat_map(|report| report.problems);
         problems.extend(reported.map(|Note { subject, message }| Problem { subject, message }));
         problems.extend(shared_addresses::problems(&running));
-        problems.extend(of_disks(&disks));
+        let has_tiers =
+            self.catalog(|catalog| catalog.topics().any(|topic| topic.config.tiering.is_enabled));
+        problems.extend(of_disks(&disks, has_tiers.unwrap_or(false)));
         problems.extend(self.clocks().problems());
         problems.extend(of_replicas(self.issues()));
         if catalog_shard.leader.is_none() && !catalog_shard.lacks_majority() {
@@ -79,6 +83,27 @@ impl BrokerCore {
         problems.extend(of_swaps(&swaps, &self.catching(), &locations));
         problems.extend(self.stalled_moves());
         Ok(problems)
+    }
+
+    /// Lists the nodes that cannot call others, although both ends have long answered this node.
+    /// Idle replicas stay in sync across such a link, but the next failure may cost the majority.
+    fn broken_links(&self, reports: &BTreeMap<NodeId, NodeReport>) -> Vec<Problem> {
+        let reported = self.reported.lock();
+        let is_steady = |node: &NodeId| {
+            reports.get(node).is_some_and(|report| !report.lost_disk)
+                && reported.get(node).is_some_and(|last| last.steady_since.elapsed() > BROKEN_AFTER)
+        };
+        let problem = |(node, report): (&NodeId, &NodeReport)| {
+            let running = report.unreached.iter().filter(|to| **to == self.node || is_steady(to));
+            let running: Vec<&NodeId> = running.collect();
+            let what = format!("its calls do not reach {}", enumerated("node", &running));
+            let remedy =
+                "Check the network between them, and where their names lead on its machine";
+            (!running.is_empty())
+                .then(|| Problem::with_remedy(format!("node {node}"), what, remedy))
+        };
+        let others = reports.iter().filter(|(node, _)| **node != self.node && is_steady(node));
+        others.filter_map(problem).collect()
     }
 
     /// Says why this node has long found no cluster. No other node knows, so none could tell.
@@ -173,7 +198,9 @@ fn of_availability(
 ) -> Vec<Problem> {
     let empty = faults.iter().filter(|(_, fault)| **fault == NodeFault::LostDisk);
     let restored = reports.values().flat_map(|report| report.unled_since_restore.iter().copied());
+    let misdirected = faults.iter().filter(|(_, fault)| matches!(fault, NodeFault::OtherNode(_)));
     let circumstances = Circumstances {
+        misdirected: misdirected.map(|(node, _)| *node).collect(),
         empty_disks: empty.map(|(node, _)| *node).collect(),
         unled_since_restore: restored.collect(),
         contents,
@@ -196,9 +223,17 @@ fn of_availability(
     problems
 }
 
-fn of_disks(disks: &[(NodeId, Arc<DiskSpace>)]) -> Vec<Problem> {
+fn of_disks(disks: &[(NodeId, Arc<DiskSpace>)], has_tiers: bool) -> Vec<Problem> {
     let full = disks.iter().filter(|(_, disk)| disk.level != SpaceLevel::Records);
-    let remedy = "Free space, shorten the retention of large topics, or enlarge the disk";
+    let remedy = match has_tiers {
+        true => {
+            "Tiered topics move to the bucket by themselves, unless it has a problem or remote.log.copy.disable is set, so \
+                 delete none of their records. If this lasts for minutes, tier other large topics too, free space, or enlarge the disk"
+        }
+        false => {
+            "Free space, enlarge the disk, or shorten the retention of large topics, which deletes their oldest records"
+        }
+    };
     let problem = |(node, disk): &(NodeId, Arc<DiskSpace>)| {
         Problem::with_remedy(format!("node {node}"), format!("its disk is full: {disk}"), remedy)
     };
@@ -270,7 +305,13 @@ mod tests {
 
     #[test]
     fn only_a_full_disk_is_a_problem() {
-        assert_eq!(of_disks(&[(NodeId(2), disk(SpaceLevel::Records))]), []);
+        assert_eq!(of_disks(&[(NodeId(2), disk(SpaceLevel::Records))], false), []);
+    }
+
+    #[test]
+    fn no_shorter_retention_is_advised_beside_a_bucket() {
+        let message = &of_disks(&[(NodeId(2), disk(SpaceLevel::Entries))], true)[0].message;
+        assert!(message.contains("to the bucket") && !message.contains("retention"), "{message}");
     }
 
     #[test]
@@ -317,7 +358,7 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_named_with_its_marks_and_the_remedy() {
-        let problems = of_disks(&[(NodeId(2), disk(SpaceLevel::Entries))]);
+        let problems = of_disks(&[(NodeId(2), disk(SpaceLevel::Entries))], false);
         let named = ["5 bytes", "\"/data\"", "7 bytes (store.min_free_bytes)", "Free space"];
         assert!(named.iter().all(|part| problems[0].message.contains(part)), "{problems:?}");
     }

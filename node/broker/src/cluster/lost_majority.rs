@@ -17,6 +17,8 @@ use crate::admin::Problem;
 pub(super) struct Circumstances<'a> {
     /// The nodes that wait for the admission of an empty disk.
     pub(super) empty_disks: Vec<NodeId>,
+    /// The nodes at whose peer address another node answers.
+    pub(super) misdirected: Vec<NodeId>,
     /// The shards with a replica that has had no leader since it was restored from a backup.
     pub(super) unled_since_restore: BTreeSet<ShardId>,
     pub(super) contents: &'a ShardContents,
@@ -62,7 +64,11 @@ pub(super) fn problems(
             false => "the majority is lost, so writing has stopped",
         };
         let what = format!("{state}{effects}: {}", voters.cause());
-        Problem::with_remedy(enumerated("shard", shards), what, voters.remedy())
+        Problem::with_remedy(
+            enumerated("shard", shards),
+            what,
+            voters.remedy(&circumstances.misdirected),
+        )
     };
     alike.into_iter().map(problem).collect()
 }
@@ -100,7 +106,15 @@ impl VotersLeft {
     }
 
     /// The harmless cure comes first: the others give data up.
-    fn remedy(&self) -> String {
+    fn remedy(&self, misdirected: &[NodeId]) -> String {
+        let unasked: Vec<_> =
+            self.silent.iter().filter(|node| misdirected.contains(node)).collect();
+        if !unasked.is_empty() {
+            let nodes = enumerated("node", unasked);
+            return format!(
+                "Mend the address of {nodes} first, as below; waiting for that loses no record"
+            );
+        }
         if !self.hung.is_empty() {
             let nodes = enumerated("node", &self.hung);
             return format!("Mend the disk of {nodes} first; waiting for it loses no record");
@@ -177,6 +191,7 @@ mod tests {
     /// Returns the problems while these nodes wait on empty disks, and nothing was restored.
     fn problems(locations: &BTreeMap<ShardId, ShardLocation>, empty: &[NodeId]) -> Vec<Problem> {
         let circumstances = Circumstances {
+            misdirected: Vec::new(),
             empty_disks: empty.to_vec(),
             unled_since_restore: BTreeSet::new(),
             contents: &ShardContents::default(),
@@ -205,6 +220,12 @@ mod tests {
             assert!(message.starts_with("the majority is lost, so writing has stopped"));
             assert!(message.contains(remedy), "{message}");
         }
+    }
+
+    #[test]
+    fn no_recovery_is_advised_while_an_address_leads_to_another_node() {
+        let remedy = VotersLeft::of(&shard(&[2, 3], &[]), &[]).remedy(&nodes(&[3, 4]));
+        assert!(remedy.contains("address of node 3") && !remedy.contains("recover"), "{remedy}");
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub(super) enum NodeFault {
     Silent,
     /// A node of another cluster answers at its peer address.
     OtherCluster(ClusterId),
+    /// A node with another id answers at its peer address, with this refusal.
+    OtherNode(String),
     /// The answer at its peer address is this refusal.
     Refuses(String),
     LostDisk,
@@ -32,7 +34,9 @@ pub(super) enum NodeFault {
 
 impl From<PeerError> for NodeFault {
     fn from(error: PeerError) -> Self {
+        let is_other_node = error.is_from_other_node();
         match error {
+            PeerError::Refused { reason, .. } if is_other_node => Self::OtherNode(reason),
             PeerError::Refused { cluster: Some(cluster), .. } => Self::OtherCluster(cluster),
             PeerError::Refused { reason, .. } => Self::Refuses(reason),
             PeerError::Unreachable { .. } | PeerError::Unanswered { .. } => Self::Silent,
@@ -47,7 +51,7 @@ impl NodeFault {
             Self::OtherCluster(other) => {
                 format!("a second cluster, {other}, answers at its peer address")
             }
-            Self::Refuses(reason) => format!("the call at its peer address is refused ({reason})"),
+            Self::OtherNode(reason) | Self::Refuses(reason) => format!("the call at its peer address is refused ({reason})"),
             Self::LostDisk => "its disk is empty, and replaces the old one by itself only if the catalog and every shard in use have a majority without it".to_owned(),
             Self::HungDisk(wait) => {
                 format!("its disk hangs: a write to its journal has waited for {} s", wait.as_secs())
@@ -66,9 +70,12 @@ impl NodeFault {
                 "Start it, or check its log and the network to its peer address. If its disk is gone, `{declare}` lists the cost"
             ),
             Self::Silent => "Start it, or check its log and the network to its peer address".into(),
-            Self::OtherCluster(_) => "If the node has formed that cluster on an empty disk, stop it, move its data directory away, \
+            Self::OtherCluster(_) => "First check that its name leads to its present IP address. \
+                If the node has formed that cluster on an empty disk, stop it, move its data directory away, \
                 set cluster.seeds and cluster.id as `waymark cluster describe` shows it here, and start it. Records that clients \
                 have written to it stay in the old directory".into(),
+            Self::OtherNode(_) => "If the node has a new IP address, wait until its name follows; the nodes then find it by \
+                themselves. Otherwise correct that name or its advertise.peer".into(),
             Self::Refuses(_) => "Check its advertise.peer, and read its log".into(),
             Self::LostDisk => format!(
                 "If its old disk is only not mounted, stop the node and mount it. If that disk is gone and the catalog has a \

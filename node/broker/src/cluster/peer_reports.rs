@@ -22,12 +22,16 @@ const ANSWER_TIME: Duration = Duration::from_secs(1);
 /// A node that is silent for longer is considered dead. Both poll responses and heartbeats count as
 /// contact.
 pub(crate) const SILENCE: Duration = Duration::from_secs(3);
+/// A link counts as broken after this time, in which nodes find each other after any restart.
+pub(super) const BROKEN_AFTER: Duration = Duration::from_secs(10);
 
 /// A peer's latest report. Old reports are kept, so a leadership in one may be stale; a higher term
 /// in another report reveals that.
 #[derive(Debug, Clone)]
 pub(crate) struct LastReport {
     at: Instant,
+    /// Since when the peer has answered without a silence.
+    pub(super) steady_since: Instant,
     /// The report without its partition statuses, which only the requester receives.
     pub(super) report: NodeReport,
 }
@@ -40,12 +44,17 @@ pub(crate) async fn ask_peers(core: &Arc<BrokerCore>) {
         return;
     }
 
+    let started = Instant::now();
     loop {
         let began = Instant::now();
         core.ask_all_peers(&StatusRequest::default(), began + ANSWER_TIME).await;
         core.learn_epochs(Instant::now() + ANSWER_TIME).await;
         let peers: Vec<NodeId> = core.peer_ids().collect();
         core.reported.lock().retain(|node, _| peers.contains(node));
+        let answered =
+            |node: &NodeId| core.reported.lock().get(node).map_or(started, |last| last.at);
+        let unreached = peers.into_iter().filter(|node| answered(node).elapsed() > BROKEN_AFTER);
+        core.consensus.set_unreached(unreached.collect());
         core.log_clock_skew();
         let pause = if core.knows_all_leaders() { ASK_AGAIN } else { ASK_SOON };
         sleep_until(began + pause).await;
@@ -112,8 +121,12 @@ impl BrokerCore {
         let mut report = self.consensus.node_report(node, question, deadline).await?;
         self.note_epochs(node, &report);
         let statuses = std::mem::take(&mut report.statuses);
-        let last = LastReport { at: Instant::now(), report: report.clone() };
-        self.reported.lock().insert(node, last);
+        let at = Instant::now();
+        let mut reported = self.reported.lock();
+        let recent = reported.get(&node).filter(|last| last.at.elapsed() <= SILENCE);
+        let steady_since = recent.map_or(at, |last| last.steady_since);
+        reported.insert(node, LastReport { at, steady_since, report: report.clone() });
+        drop(reported);
         self.notifier.note_led(&report.led);
         Ok(NodeReport { statuses, ..report })
     }

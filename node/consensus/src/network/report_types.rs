@@ -56,6 +56,8 @@ pub struct NodeReport {
     pub problems: Vec<Note>,
     /// How long a write has waited for its journal, if its disk counts as hung.
     pub disk_hang: Option<Duration>,
+    /// The nodes that have long answered none of its calls.
+    pub unreached: Vec<NodeId>,
     /// The shards whose replicas there have had no leader since they were restored from a backup.
     pub unled_since_restore: Vec<ShardId>,
     /// The state of its bucket, if it has one.

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use waymark_node_base::metrics::Counter;
 use waymark_node_state::share::ShareKey;
-use waymark_proto::ids::ShardId;
+use waymark_proto::ids::{NodeId, ShardId};
 
 use crate::network::{BucketReport, Note, ReplicaUsage, ShareCounts};
 use crate::replica::write_rate::WriteRates;
@@ -26,6 +26,8 @@ pub(crate) struct Diagnostics {
     pub(crate) cluster_wait: Mutex<Option<(Instant, String)>>,
     /// Since when the journal's latest probe has waited, unless it has ended.
     pub(crate) journal_wait: Mutex<Option<Instant>>,
+    /// The nodes that have long answered none of this node's calls.
+    pub(crate) unreached: Mutex<Vec<NodeId>>,
     /// Notes for operators by their source, included in this node's status report.
     pub(crate) notes: Mutex<BTreeMap<&'static str, Vec<Note>>>,
     /// Growth rates of the partitions that were queried.

@@ -35,6 +35,11 @@ impl Consensus {
         disk_hang(&self.context)
     }
 
+    /// Names the nodes that have long answered none of this node's calls, for its report.
+    pub fn set_unreached(&self, nodes: Vec<NodeId>) {
+        *self.context.diagnostics.unreached.lock() = nodes;
+    }
+
     /// Says whether another node answers at this node's address for clients. If so, health has
     /// this problem, and the node leads only what no other replica can lead.
     pub fn set_misaddressed(&self, problem: Option<Note>) {

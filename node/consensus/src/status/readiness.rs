@@ -1,16 +1,33 @@
-//! Decides whether this node is ready, based only on its own replicas: problems on other nodes must
-//! not divert its clients.
+//! Decides whether this node is ready, by its own replicas and its contact with the cluster: the
+//! problems of a minority of other nodes must not divert its clients.
 
+use std::time::Duration;
+
+use waymark_node_state::majority;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use crate::node::context::Consensus;
 use crate::node::replicas::Replicas;
 
+/// Longer than an election, so that none makes the nodes unready.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(10);
+
 impl Consensus {
-    /// Returns whether every replica on this node is running and knows its leader.
+    /// Returns whether every replica on this node is running and knows its leader, and the node is
+    /// not cut off.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        is_ready(self.context.node, &self.context.replicas)
+        is_ready(self.context.node, &self.context.replicas) && self.has_contact()
+    }
+
+    /// A replica names its last leader for as long as it hears of no other. A leader of the catalog
+    /// counts as a majority, because a forced recovery leaves fewer voters than nodes.
+    fn has_contact(&self) -> bool {
+        let is_heard = |node: NodeId| self.context.peers.heard_within(node, CUT_OFF_AFTER);
+        let catalog = self.shard(ShardId::CATALOG).map(|shard| shard.leadership());
+        let heard = self.members().filter(|node| *node == self.context.node || is_heard(*node));
+        catalog.is_some_and(|catalog| catalog.followed || catalog.leader.is_some_and(is_heard))
+            || majority::is_majority(heard.count(), self.members().count())
     }
 }
 

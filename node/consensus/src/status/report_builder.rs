@@ -61,6 +61,7 @@ pub(crate) async fn answer(
         catalog_applied: replicas.catalog().and_then(|shard| shard.applied_index()),
         usage: usage(context),
         problems: node_condition::problems(context),
+        unreached: context.diagnostics.unreached.lock().clone(),
         disk_hang: node_condition::disk_hang(context),
         unled_since_restore: node_condition::unled_since_restore(context),
         bucket: context.diagnostics.bucket_report.lock().clone(),
