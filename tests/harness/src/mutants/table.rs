@@ -129,6 +129,8 @@ pub const TABLE: &[Mutant] = &[
         Says("no node has repaired its segment"),
         2,
     ),
+    mutant("wrong-node-kept", "G7", Profile::AddressesExchanged, Says("do not vote or lag"), 1),
+    mutant("dated-by-own-clock", "G7", Profile::WrongClock, Says("from the true time"), 1),
     mutant("dead-leader-awaited", "G7", Profile::Failover, Says("has no successor"), 1),
     mutant("balance-on-saturated-disks", "G7", Profile::Failover, Says("between saturated"), 1),
     mutant("heartbeat-awaits-sync", "G7", Profile::Failover, Says("slow disks cost"), 1),

@@ -2,6 +2,7 @@
 //! injects link faults, and the relay injects faults of single calls.
 
 pub mod call_faults;
+pub(crate) mod names;
 pub(crate) mod refusals;
 mod relay;
 mod repeats;
@@ -19,6 +20,7 @@ use turmoil::net::{TcpListener, TcpStream};
 use waymark_proto::transport::{BoxedIo, Connecting, Dial, Purpose};
 
 use self::call_faults::CallFaults;
+use self::names::Names;
 use self::refusals::Refusals;
 use self::relay::Relay;
 
@@ -37,11 +39,22 @@ pub struct SimDial {
     /// The call faults to inject. With `None`, connections have no relay.
     calls: Option<CallFaults>,
     refusals: Refusals,
+    names: Names,
 }
 
 impl SimDial {
     pub(crate) fn new(from: &str, purpose: Purpose, calls: Option<CallFaults>) -> Self {
-        Self { from: from.to_owned(), purpose, calls, refusals: Refusals::default() }
+        Self {
+            from: from.to_owned(),
+            purpose,
+            calls,
+            refusals: Refusals::default(),
+            names: Names::default(),
+        }
+    }
+
+    pub(crate) fn with_names(self, names: Names) -> Self {
+        Self { names, ..self }
     }
 
     pub(crate) fn with_refusals(self, refusals: Refusals) -> Self {
@@ -55,7 +68,7 @@ impl Dial for SimDial {
     }
 
     fn connect(&self, address: &str) -> Connecting {
-        let address = address.to_owned();
+        let address = self.names.resolve(address);
         let (host, _) = address.rsplit_once(':').unwrap_or_default();
         let relay = self.calls.clone().map(|calls| Relay::new(calls, &self.from, host));
         let (purpose, is_refused) = (self.purpose, self.refusals.is_refused(&self.from, host));
@@ -76,8 +89,8 @@ impl Dial for SimDial {
     }
 }
 
-/// Maximum clock skew. An hour or more is not a tolerated fault: the leader then rejects all
-/// records and reports the skew to producers.
+/// Maximum clock skew. An hour or more on most nodes is not a tolerated fault: the leader then
+/// rejects all records and reports the skew to producers.
 const FARTHEST_MS: i64 = 50 * 60 * 1000;
 
 /// The wall clock of one host of the simulated world.

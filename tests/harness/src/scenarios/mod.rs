@@ -7,6 +7,7 @@ pub mod declaration;
 pub(crate) mod disk_full;
 pub(crate) mod disk_replacement;
 mod elastic;
+mod exchanged_addresses;
 mod failover;
 mod fault_series;
 pub(crate) mod faults;
@@ -34,6 +35,7 @@ mod tenant_limits;
 mod tiering;
 pub(crate) mod topic_churn;
 mod transactions;
+mod wrong_clock;
 
 use declaration::Steps;
 

@@ -60,6 +60,8 @@ profiles! {
     TopicChurn = super::topic_churn::SCENARIO,
     LeaderReplaced = super::replaced_leaders::SCENARIO,
     Failover = super::failover::SCENARIO,
+    AddressesExchanged = super::exchanged_addresses::SCENARIO,
+    WrongClock = super::wrong_clock::SCENARIO,
     KafkaClients = super::kafka::mixed_clients::CLIENTS,
     KafkaMembers = super::groups::KAFKA_MEMBERS,
     KafkaAssignors = super::kafka::mixed_clients::ASSIGNORS,

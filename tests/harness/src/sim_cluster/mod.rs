@@ -46,6 +46,7 @@ use crate::checkers::ack_checker::DurabilityClaims;
 use crate::log_client::{Clients, LogClient};
 use crate::net::SimDial;
 use crate::net::call_faults::CallFaults;
+use crate::net::names::Names;
 use crate::net::refusals::Refusals;
 use crate::node_start::host;
 use crate::sim_bucket::SimBucket;
@@ -90,6 +91,7 @@ pub struct SimCluster {
     /// The call faults to inject. With `None`, connections have no relay.
     calls: Option<CallFaults>,
     pub(crate) refusals: Refusals,
+    pub(crate) names: Names,
     acks: DurabilityClaims,
     kafka_clients: KafkaClients,
     catalog: Mutex<topology::NewestCatalog>,
@@ -163,7 +165,7 @@ impl SimCluster {
     }
 
     fn dial(&self, from: &str, purpose: Purpose) -> SimDial {
-        SimDial::new(from, purpose, self.calls.clone())
+        SimDial::new(from, purpose, self.calls.clone()).with_names(self.names.clone())
     }
 
     /// Returns the leader with the highest term.
