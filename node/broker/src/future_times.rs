@@ -65,7 +65,7 @@ impl TimeCheck<'_> {
         let stored = retention::dated_by_bundles(self.shard, self.at);
         let mut dated = stored.clone();
         retention::date(self.shard, self.at, log_start, &mut dated, horizon).await;
-        // A segment whose append time was not read has the largest time, which a record may have too.
+        // An append time that was not read is the largest time, which a record may have too.
         let known = dated.iter().zip(&stored).filter(|(dated, stored)| {
             dated.next_offset > log_start
                 && (dated.max_timestamp < i64::MAX || stored.max_timestamp == i64::MAX)

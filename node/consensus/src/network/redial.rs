@@ -1,5 +1,5 @@
-//! A channel to one node, which gives up a connection that leads to another. A name is resolved only
-//! for a new connection, so a sound one to the wrong process would outlive the name's correction.
+//! A channel to one node, which gives up a connection that leads to another. A name is resolved
+//! only for a new connection, so one to the wrong process would outlive the name's correction.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,10 +23,10 @@ const REDIAL_PAUSE: Duration = Duration::from_millis(500);
 
 /// A channel that dials again after a response from the wrong process. Clones share a connection.
 #[derive(Debug, Clone)]
-pub struct RedialingChannel(Arc<Destination>);
+pub struct RedialingChannel(Arc<RedialTarget>);
 
 #[derive(Debug)]
-struct Destination {
+struct RedialTarget {
     dial: Arc<dyn Dial>,
     address: String,
     is_misdirected: fn(&HeaderMap) -> bool,
@@ -48,7 +48,7 @@ impl Dialled {
 }
 
 impl RedialingChannel {
-    /// Returns a channel that connects lazily. `is_misdirected` judges the headers of each response.
+    /// Returns a channel that connects lazily. `is_misdirected` judges each response's headers.
     ///
     /// # Errors
     /// Fails if the address is malformed.
@@ -59,7 +59,7 @@ impl RedialingChannel {
     ) -> Result<Self, InvalidAddress> {
         let current = Mutex::new(Dialled::new(&dial, address)?);
         let address = address.to_owned();
-        Ok(Self(Arc::new(Destination { dial, address, is_misdirected, current })))
+        Ok(Self(Arc::new(RedialTarget { dial, address, is_misdirected, current })))
     }
 
     /// A replaced connection closes once its calls have ended.

@@ -20,7 +20,7 @@ use turmoil::net::{TcpListener, TcpStream};
 use waymark_proto::transport::{BoxedIo, Connecting, Dial, Purpose};
 
 use self::call_faults::CallFaults;
-use self::names::Names;
+use self::names::NameServer;
 use self::refusals::Refusals;
 use self::relay::Relay;
 
@@ -39,7 +39,7 @@ pub struct SimDial {
     /// The call faults to inject. With `None`, connections have no relay.
     calls: Option<CallFaults>,
     refusals: Refusals,
-    names: Names,
+    names: NameServer,
 }
 
 impl SimDial {
@@ -49,11 +49,11 @@ impl SimDial {
             purpose,
             calls,
             refusals: Refusals::default(),
-            names: Names::default(),
+            names: NameServer::default(),
         }
     }
 
-    pub(crate) fn with_names(self, names: Names) -> Self {
+    pub(crate) fn with_names(self, names: NameServer) -> Self {
         Self { names, ..self }
     }
 

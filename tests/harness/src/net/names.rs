@@ -7,9 +7,9 @@ use parking_lot::Mutex;
 
 /// The names that lead to another host. Clones share the same state.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Names(Arc<Mutex<BTreeMap<String, String>>>);
+pub(crate) struct NameServer(Arc<Mutex<BTreeMap<String, String>>>);
 
-impl Names {
+impl NameServer {
     /// Leads each name to the other's host, as if the two had exchanged their IP addresses.
     pub(crate) fn exchange(&self, one: String, other: String) {
         self.0.lock().extend([(one.clone(), other.clone()), (other, one)]);

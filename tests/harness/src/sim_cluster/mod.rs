@@ -46,7 +46,7 @@ use crate::checkers::ack_checker::DurabilityClaims;
 use crate::log_client::{Clients, LogClient};
 use crate::net::SimDial;
 use crate::net::call_faults::CallFaults;
-use crate::net::names::Names;
+use crate::net::names::NameServer;
 use crate::net::refusals::Refusals;
 use crate::node_start::host;
 use crate::sim_bucket::SimBucket;
@@ -91,7 +91,7 @@ pub struct SimCluster {
     /// The call faults to inject. With `None`, connections have no relay.
     calls: Option<CallFaults>,
     pub(crate) refusals: Refusals,
-    pub(crate) names: Names,
+    pub(crate) names: NameServer,
     acks: DurabilityClaims,
     kafka_clients: KafkaClients,
     catalog: Mutex<topology::NewestCatalog>,
