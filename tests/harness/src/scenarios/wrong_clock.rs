@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use waymark_client::{NewTopic, ProducerConfig, ProducerRecord};
+use waymark_client::{Error, NewTopic, ProducerConfig, ProducerRecord};
 use waymark_proto::environment::Clock as _;
 
 use crate::net::SimClock;
@@ -53,7 +53,7 @@ fn error_of_an_append(sim: &mut SimRun) -> Result<i64, Broken> {
     let append = async move {
         let producer = client.grpc().client().await?.producer(ProducerConfig::default()).await?;
         let receipt = producer.send_and_wait(ProducerRecord::new(TOPIC).value("now")).await?;
-        waymark_client::Result::Ok(receipt.batch.append_time_ms - SimClock::default().now_ms())
+        Ok::<_, Error>(receipt.batch.append_time_ms - SimClock::default().now_ms())
     };
     sim.complete("no record is appended", append)?.map_err(|error| Broken(error.to_string()))
 }
