@@ -13,6 +13,7 @@ mod backlog;
 mod backup;
 mod brittle_tables;
 mod bucket_backup;
+mod cold_replay;
 mod crash;
 mod damage;
 mod many_files;

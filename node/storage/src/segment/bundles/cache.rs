@@ -15,6 +15,10 @@ use super::list::{Chunk, ChunkList};
 
 /// A reader that has not come back within this time has gone, and nothing is kept for it.
 pub(super) const READER_RETURNS_WITHIN: Duration = Duration::from_secs(1);
+/// For this long, reading ahead evicts no chunk that a reader has yet to pass.
+const AWAITS_READER_FOR: Duration = Duration::from_secs(30);
+/// A slow reader of many partitions may take this long to come back to one of them.
+const ABANDONED_AFTER: Duration = Duration::from_secs(300);
 /// Each entry takes at least this share of the room, so that a search for the oldest stays short.
 const MOST_ENTRIES: usize = 4096;
 /// Lists have this share of the memory.
@@ -52,6 +56,8 @@ struct Slot {
     kept_until: Option<Instant>,
     need: Need,
     last_use: u64,
+    /// When a reader last read it or came nearer; `None` once a reader has passed its end.
+    wanted_at: Option<Instant>,
 }
 
 impl Slot {
@@ -59,10 +65,17 @@ impl Slot {
         self.kept_until.is_some_and(|until| now < until)
     }
 
-    /// A chunk that was read ahead gives way to one for which a reader waits.
+    fn is_wanted_within(&self, time: Duration, now: Instant) -> bool {
+        self.wanted_at.is_some_and(|wanted_at| now < wanted_at + time)
+    }
+
+    /// A chunk that was read ahead gives way to one for which a reader waits, but not to its like.
     fn gives_way_to(&self, need: Need, now: Instant) -> bool {
         matches!(self.content, Cached::Frames(_))
-            && (!self.is_kept(now) || (self.need, need) == (Need::Soon, Need::Now))
+            && match need {
+                Need::Now => !self.is_kept(now) || self.need == Need::Soon,
+                Need::Soon => !self.is_kept(now) && !self.is_wanted_within(AWAITS_READER_FOR, now),
+            }
     }
 }
 
@@ -71,7 +84,7 @@ impl Slot {
 pub(super) enum Need {
     /// A reader waits for it.
     Now,
-    /// A reader is getting near. Such chunks leave half of the room to the others.
+    /// A reader is getting near. Such chunks leave three eighths of the room to the others.
     Soon,
 }
 
@@ -101,8 +114,37 @@ impl ChunkCache {
         self.uses += 1;
         (wanted.offset < slot.next_offset).then(|| {
             (slot.last_use, slot.need) = (self.uses, Need::Now);
+            slot.wanted_at = Some(Instant::now());
             (*key, slot.content.clone())
         })
+    }
+
+    /// Notes that a reader has moved on to an offset: the chunk that ends there may go first.
+    pub(super) fn advance(&mut self, reached: ChunkKey) {
+        let before = self.slots.range_mut(ChunkKey { offset: i64::MIN, ..reached }..reached);
+        if let Some((_, slot)) = before.rev().find(|(_, slot)| slot.next_offset <= reached.offset) {
+            slot.wanted_at = None;
+        }
+    }
+
+    /// Returns whether it has a chunk, which then waits anew for the reader that is getting near.
+    pub(super) fn keep_for_reader(&mut self, key: ChunkKey) -> bool {
+        self.slots.get_mut(&key).map(|slot| slot.wanted_at = Some(Instant::now())).is_some()
+    }
+
+    /// Returns how many chunks of this size a partition may read ahead: an equal share.
+    pub(super) fn share_ahead(&self, at: TopicPartition, chunk: &Chunk) -> usize {
+        let now = Instant::now();
+        let ahead = self.slots.iter().filter(|(key, slot)| {
+            key.at != at && slot.need == Need::Soon && slot.is_wanted_within(ABANDONED_AFTER, now)
+        });
+        let mut last = None;
+        let others = ahead.filter(|(key, _)| last.replace(key.at) != Some(key.at)).count();
+        (self.capacity / 2 / (others + 1) / self.room_of(chunk).max(1)).max(1)
+    }
+
+    fn room_of(&self, chunk: &Chunk) -> usize {
+        (chunk.bytes as usize).clamp(self.capacity / MOST_ENTRIES, self.capacity)
     }
 
     pub(super) fn has(&self, key: ChunkKey) -> bool {
@@ -113,9 +155,9 @@ impl ChunkCache {
     /// larger than the whole cache gets all of it.
     pub(super) fn reserve(&mut self, key: ChunkKey, chunk: &Chunk, need: Need, id: u64) -> bool {
         let now = Instant::now();
-        let room = (chunk.bytes as usize).clamp(self.capacity / MOST_ENTRIES, self.capacity);
+        let room = self.room_of(chunk);
         let staying = self.slots.values().filter(|slot| !slot.gives_way_to(need, now));
-        let limit = if need == Need::Now { self.capacity } else { self.capacity / 2 };
+        let limit = if need == Need::Now { self.capacity } else { self.capacity / 8 * 5 };
         if staying.map(|slot| slot.room).sum::<usize>() + room > limit
             && !mutants::planted!("cache-unreserved")
         {
@@ -127,7 +169,15 @@ impl ChunkCache {
             self.remove(oldest);
         }
         let (next_offset, content) = (chunk.next_offset, Cached::Reserved(id));
-        let slot = Slot { next_offset, room, content, kept_until: None, need, last_use: self.uses };
+        let slot = Slot {
+            next_offset,
+            room,
+            content,
+            kept_until: None,
+            need,
+            last_use: self.uses,
+            wanted_at: Some(now),
+        };
         self.slots.insert(key, slot);
         self.used += room;
         true
@@ -135,7 +185,11 @@ impl ChunkCache {
 
     fn next_to_evict(&self, need: Need, now: Instant) -> Option<ChunkKey> {
         let evictable = self.slots.iter().filter(|(_, slot)| slot.gives_way_to(need, now));
-        evictable.min_by_key(|(_, slot)| (slot.is_kept(now), slot.last_use)).map(|(key, _)| *key)
+        // By age alone, a chunk that was read ahead would go before those that were read since.
+        let worth = |slot: &Slot| {
+            (slot.is_wanted_within(ABANDONED_AFTER, now), slot.is_kept(now), slot.last_use)
+        };
+        evictable.min_by_key(|(_, slot)| worth(slot)).map(|(key, _)| *key)
     }
 
     /// Ends the reservation of a download, with the chunk's frames if it has them.
@@ -165,6 +219,7 @@ impl ChunkCache {
         for (key, slot) in older {
             if (key.offset..slot.next_offset).contains(&wanted.offset) {
                 slot.kept_until = None;
+                slot.wanted_at = None;
             }
         }
     }

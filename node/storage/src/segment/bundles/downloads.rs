@@ -193,10 +193,13 @@ impl BundleStore {
     /// Starts the downloads of the chunks from an offset on, as far as the cache has spare room.
     pub(super) fn read_ahead(&self, folder: PartitionFolder, bundle: Bundle, offset: i64) {
         let memory = &mut *self.0.memory.lock();
+        memory.chunks.advance(ChunkKey::of(folder.at, &bundle, offset));
         let Some(list) = memory.lists.get(&bundle) else { return };
-        for chunk in list.above(offset).iter().take(CHUNKS_AHEAD).copied() {
+        let ahead = list.above(offset);
+        let share = ahead.first().map_or(0, |next| memory.chunks.share_ahead(folder.at, next));
+        for chunk in ahead.iter().take(share.min(CHUNKS_AHEAD)).copied() {
             let key = ChunkKey::of(folder.at, &bundle, chunk.base_offset);
-            if memory.chunks.has(key) {
+            if memory.chunks.keep_for_reader(key) {
                 continue;
             }
             // The reader must get to hear of a failure, which only its own download tells.
