@@ -140,6 +140,25 @@ groups:
           summary: "{{ $labels.instance }} has met a missing or damaged object in the bucket"
           description: Reads of its records are refused, and no node has a copy. `waymark cluster health` names the object.
 
+      - alert: WaymarkBackupIncomplete
+        expr: min without (instance) (waymark_backup_restorable) == 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The backup {{ $labels.backup }} cannot be restored whole"
+          description: It lacks objects, or none of its runs has finished. `waymark cluster bucket` says which.
+
+      - alert: WaymarkBackupOld
+        # Only the newest backup counts, because older ones are kept on purpose. Two days suit a nightly one.
+        expr: time() - max without (instance, backup) (waymark_backup_timestamp_seconds) > 2 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The newest backup in the bucket is more than two days old
+          description: Its runs fail, or nothing starts them. `waymark cluster bucket` shows the age of each backup.
+
       - alert: WaymarkUploadBacklogGrows
         # After six hours of steady growth, half an hour adds less than a tenth. So a gibibyte counts too.
         expr: >-

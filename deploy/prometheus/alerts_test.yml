@@ -473,6 +473,27 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkTenantPartitionsNearLimit"}', value: 1 }]
 
+  - name: a backup loses an object
+    interval: 1m
+    input_series:
+      - { series: 'waymark_backup_restorable{instance="a", backup="nightly"}', values: '1x10 0x20' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: [{ labels: '{alertname="WaymarkBackupIncomplete"}', value: 1 }]
+
+  - name: the nightly backup stops, beside an older one that is kept
+    interval: 1m
+    input_series:
+      - { series: 'waymark_backup_timestamp_seconds{instance="a", backup="yearly"}', values: '-9000000x90' }
+      - { series: 'waymark_backup_timestamp_seconds{instance="a", backup="nightly"}', values: '-169200x90' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 55m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples: [{ labels: '{alertname="WaymarkBackupOld"}', value: 1 }]
+
   - name: an object of the bucket stays missing
     interval: 1m
     input_series:

@@ -43,6 +43,8 @@ pub struct BucketCheck {
     pub backups: Vec<BackupInBucket>,
     /// Why the backups could not be listed.
     pub backups_error: Option<String>,
+    /// A text about the versions that the store keeps of deleted objects, or why they are unknown.
+    pub old_versions: Option<String>,
 }
 
 /// The bucket as one node sees it.
@@ -109,8 +111,14 @@ pub struct BackupInBucket {
     pub name: String,
     /// Whether a command holds its lock, or has died with it. No object is deleted meanwhile.
     pub locked: bool,
-    /// Whether a run has finished, so that there is something to restore.
+    /// Whether a run has finished, and every object that it needs is there with its size.
     pub restorable: bool,
+    /// Whether the node has looked for all objects. Otherwise `restorable` proves nothing.
+    pub checked: bool,
+    /// What it lacks, or why its check has not ended.
+    pub problem: Option<String>,
+    /// When its last finished run began, Unix ms, if that is known.
+    pub time_ms: Option<i64>,
 }
 
 impl TopicConfig {
@@ -157,6 +165,11 @@ fn node(node: wire::NodeBucket) -> NodeBucket {
     }
 }
 
+fn backup(backup: wire::BucketBackup) -> BackupInBucket {
+    let wire::BucketBackup { name, locked, restorable, checked, problem, time_ms } = backup;
+    BackupInBucket { name, locked, restorable, checked, problem: given(problem), time_ms }
+}
+
 impl Admin {
     /// Describes the partitions of a tiered topic whose leaders answer. Returns none for a topic
     /// that is not tiered.
@@ -191,17 +204,15 @@ impl Admin {
         });
         let answer = answer.await?;
         let cluster_id = ClusterId::from_slice(&answer.cluster_id);
-        let backup = |wire::BucketBackup { name, locked, restorable }| BackupInBucket {
-            name,
-            locked,
-            restorable,
-        };
+        let unasked = "it is unknown whether the bucket keeps old versions of deleted objects: \
+                       upgrade the nodes";
         Ok(BucketCheck {
             cluster_id: cluster_id.map_err(|_| Error::protocol("no cluster id"))?,
             claim_number: Some(answer.claim_number).filter(|number| *number > 0),
             nodes: answer.nodes.into_iter().map(node).collect(),
             backups: answer.backups.into_iter().map(backup).collect(),
             backups_error: given(answer.backups_error),
+            old_versions: given(answer.old_versions.unwrap_or_else(|| unasked.to_owned())),
         })
     }
 

@@ -47,9 +47,16 @@ pub struct Erasure {
     /// The backups in the bucket that still hold offloaded records which have left the topic. They
     /// may have values of the key until they are replaced or deleted.
     pub backups: BTreeSet<String>,
+    /// Texts about the versions that the bucket keeps of the topic's deleted objects, or why they
+    /// are unknown. They may have values of the key.
+    pub old_versions: BTreeSet<String>,
 }
 
 impl Erasure {
+    /// The copies that no erasure reaches or looks for, as a sentence for people.
+    pub const NOT_ERASED: &str = "copies remain in mirrors of the topic, in dead letters that \
+        were copied to other topics, and in every earlier backup or export: erase or delete those too";
+
     /// Returns whether every replica has confirmed.
     #[must_use]
     pub fn is_confirmed(&self) -> bool {
@@ -162,6 +169,8 @@ impl Eraser<'_> {
             let tombstone = answer.as_ref().ok().and_then(|it| it.tombstone_offset);
             self.erasure.tombstones.extend(tombstone.map(|offset| (partition, offset)));
             self.erasure.backups.extend(answer.iter().flat_map(|answer| answer.backups.clone()));
+            let versions = answer.iter().map(|answer| answer.old_versions.clone());
+            self.erasure.old_versions.extend(versions.filter(|text| !text.is_empty()));
             match answer.and_then(|it| if it.done { Ok(()) } else { Err(it.pending) }) {
                 Ok(()) => drop(self.partitions.remove(&partition)),
                 Err(why) => self.erasure.pending.push(format!("partition {partition}: {why}")),

@@ -9,7 +9,7 @@ use super::Context;
 use super::bucket_repair::{self, RepairArguments};
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{listed, or_dash, printable, rendered, table};
-use crate::admin::words::rfc3339;
+use crate::admin::words::{rfc3339, span};
 use crate::admin::{Admin, BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket};
 
 #[derive(Debug, Clone, Args)]
@@ -66,7 +66,7 @@ pub(super) async fn run(
         return Ok(Exit::Done);
     }
     let output = judged(admin.check_bucket().await?);
-    context.out.either(&output, check_text)?;
+    context.out.either(&output, |output| check_text(output, admin.now_ms()))?;
     Ok(if output.usable { Exit::Done } else { Exit::Different })
 }
 
@@ -129,7 +129,8 @@ fn problems_of(node: &NodeBucket) -> Vec<String> {
 }
 
 fn judged(check: BucketCheck) -> CheckOutput {
-    let BucketCheck { cluster_id, claim_number, nodes, backups, backups_error } = check;
+    let BucketCheck { cluster_id, claim_number, nodes, backups, backups_error, old_versions } =
+        check;
     let mut problems = by_message(&nodes, problems_of);
     let mut notes = by_message(&nodes, |node| {
         node.faults.iter().filter(|fault| !stops_tiering(fault)).map(fault_text).collect()
@@ -142,15 +143,22 @@ fn judged(check: BucketCheck) -> CheckOutput {
                     lasts, see whether `waymark cluster upgrade` lists tiered-storage as active";
         notes.push(note.to_owned());
     }
+    notes.extend(backups.iter().filter_map(backup_note));
+    notes.extend(old_versions.filter(|_| problems.is_empty()));
     let (usable, cluster_id) = (problems.is_empty(), cluster_id.to_string());
     CheckOutput { usable, cluster_id, claim_number, nodes, backups, problems, notes }
+}
+
+fn backup_note(backup: &BackupInBucket) -> Option<String> {
+    let verdict = if backup.checked { "is incomplete" } else { "was not checked" };
+    Some(format!("the backup {} {verdict}: {}", backup.name, backup.problem.as_ref()?))
 }
 
 fn yes_or_no(holds: bool) -> &'static str {
     if holds { "yes" } else { "no" }
 }
 
-fn check_text(output: &CheckOutput) -> String {
+fn check_text(output: &CheckOutput, now_ms: i64) -> String {
     let mut nodes = table(["node", "bucket", "check", "sees claim", "backlog bytes", "last sweep"]);
     for node in &output.nodes {
         let known = |text: String| or_dash(node.unchecked.is_none().then_some(text));
@@ -168,15 +176,20 @@ fn check_text(output: &CheckOutput) -> String {
     let (folder, claim) = (&output.cluster_id, or_dash(output.claim_number));
     let mut lines = vec![format!("{verdict}  folder {folder}  claim {claim}"), rendered(&nodes)];
     if !output.backups.is_empty() {
-        let mut backups = table(["backup", "restorable", "locked"]);
+        let mut backups = table(["backup", "restorable", "locked", "as of", "age"]);
         for backup in &output.backups {
             backups.add_row([
                 backup.name.as_str(),
-                yes_or_no(backup.restorable),
+                if backup.checked { yes_or_no(backup.restorable) } else { "unknown" },
                 yes_or_no(backup.locked),
+                &or_dash(backup.time_ms.map(rfc3339)),
+                &or_dash(backup.time_ms.map(|time_ms| span(now_ms.saturating_sub(time_ms).max(0)))),
             ]);
         }
         lines.push(rendered(&backups));
+        let limit = "A restorable backup has all its objects, by their sizes. A dry run of a \
+                     restore reads them.";
+        lines.push(limit.to_owned());
     }
     lines.extend(output.problems.iter().map(|problem| printable(problem).to_string()));
     lines.extend(output.notes.iter().map(|note| format!("note: {}", printable(note))));
@@ -202,6 +215,7 @@ mod tests {
             nodes: (1..=3).map(node).collect(),
             backups: Vec::new(),
             backups_error: None,
+            old_versions: None,
         })
     }
 
@@ -212,7 +226,7 @@ mod tests {
             output.problems,
             [format!("nodes {}: a deletion fails: denied\n", listed(&[2, 3]))]
         );
-        let text = check_text(&output);
+        let text = check_text(&output, 0);
         assert!(text.starts_with("NOT usable") && !text.contains("denied\n"), "{text}");
     }
 

@@ -44,6 +44,8 @@ struct ErasureOutput {
     confirmed_nodes: Vec<i32>,
     pending: Vec<String>,
     backups: BTreeSet<String>,
+    old_versions: BTreeSet<String>,
+    not_erased: &'static str,
 }
 
 pub(super) async fn erase(
@@ -55,10 +57,19 @@ pub(super) async fn erase(
     let erasure = admin.erase_key(&topic, key, within).await;
     let erasure = erasure.map_err(|error| Failure::about_topic(&topic, &error))?;
     let confirmed = erasure.is_confirmed();
-    let Erasure { tombstones, confirmed_nodes, pending, backups } = erasure;
+    let Erasure { tombstones, confirmed_nodes, pending, backups, old_versions } = erasure;
     let tombstones =
         tombstones.into_iter().map(|(partition, offset)| Tombstone { partition, offset }).collect();
-    let output = ErasureOutput { topic, confirmed, tombstones, confirmed_nodes, pending, backups };
+    let output = ErasureOutput {
+        topic,
+        confirmed,
+        tombstones,
+        confirmed_nodes,
+        pending,
+        backups,
+        old_versions,
+        not_erased: Erasure::NOT_ERASED,
+    };
     context.out.either(&output, text)?;
     let advice = format!(
         "the erasure is not confirmed: {}. Run the command again once that has changed",
@@ -83,5 +94,7 @@ fn text(output: &ErasureOutput) -> String {
         let backup = printable(backup);
         format!("the backup {backup} may still have values of the key: take it again, or delete it")
     }));
+    lines.extend(output.old_versions.iter().map(|text| format!("warning: {}", printable(text))));
+    lines.push(format!("note: {}", output.not_erased));
     lines.join("\n")
 }

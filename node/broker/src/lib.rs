@@ -32,7 +32,8 @@
 //! | `tiering` | uploads to the bucket, the claim on it, and sweeps |
 //! | `mirror` | topics that copy those of another cluster |
 //! | `schemas` | the schema registry, and topics that demand known schemas |
-//! | `backup` | serving checkpoints to a backup |
+//! | `backup`, `backup_checks` | serving checkpoints to a backup; whether those in the bucket can be restored |
+//! | `old_versions` | what the bucket keeps of deleted objects |
 //! | `producer_ids`, `idle_producers` | new producers, and the expiry of idle ones |
 //! | `producer_limit` | the bound on the producers of a shard |
 //! | `sequence_starts` | when a producer may begin above sequence 0 |
@@ -46,6 +47,7 @@ pub mod access;
 pub mod admin;
 mod admission;
 mod backup;
+mod backup_checks;
 mod balance;
 mod batch_rules;
 mod batch_validation;
@@ -67,6 +69,7 @@ mod metric_history;
 mod mirror;
 mod offsets;
 mod old_timestamps;
+mod old_versions;
 pub mod other_nodes;
 mod partition_log;
 mod producer_ids;
@@ -196,6 +199,7 @@ struct BrokerCore {
     follower_leases: follower_leases::FollowerLeases,
     holds: RetentionHolds,
     erasures: compaction::Erasures,
+    backup_checks: Mutex<backup_checks::LastChecks>,
     bucket_status: Mutex<tiering::BucketStatus>,
     transaction_ages: transactions::Ages,
     registry: schemas::RegistryWork,
@@ -246,6 +250,7 @@ impl Broker {
             follower_leases: Mutex::default(),
             holds: RetentionHolds::default(),
             erasures: compaction::Erasures::default(),
+            backup_checks: Mutex::default(),
             bucket_status: Mutex::default(),
             transaction_ages: transactions::Ages::default(),
             registry: schemas::RegistryWork::default(),
@@ -287,6 +292,7 @@ impl Broker {
             Box::pin(transactions::run(&self.core)),
             Box::pin(schemas::confirm_unknown_ids(&self.core)),
             Box::pin(share::run(self)),
+            Box::pin(backup_checks::run(&self.core)),
             Box::pin(tiering::run(&self.core)),
             Box::pin(tenants::run(&self.core)),
         );

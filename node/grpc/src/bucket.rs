@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tonic::{Request, Response, Status};
 use waymark_node_broker::admin::{
-    BucketBackup, BucketFault, BucketProbe, BucketStep, PartitionStatus,
+    BackupVerdict, BucketBackup, BucketFault, BucketProbe, BucketStep, PartitionStatus,
 };
 use waymark_proto::ids::NodeId;
 use waymark_proto::v1;
@@ -56,6 +56,19 @@ fn node((node, probe): (NodeId, Result<BucketProbe, String>)) -> v1::NodeBucket 
     }
 }
 
+fn backup(BucketBackup { name, is_locked, time_ms, verdict }: BucketBackup) -> v1::BucketBackup {
+    let unchecked = v1::BucketBackup { name, locked: is_locked, time_ms, ..Default::default() };
+    match verdict {
+        BackupVerdict::Restorable => {
+            v1::BucketBackup { checked: true, restorable: true, ..unchecked }
+        }
+        BackupVerdict::Incomplete(problem) => {
+            v1::BucketBackup { checked: true, problem, ..unchecked }
+        }
+        BackupVerdict::Unknown(problem) => v1::BucketBackup { problem, ..unchecked },
+    }
+}
+
 #[async_trait::async_trait]
 impl BucketService for Api {
     async fn describe_tiers(
@@ -80,11 +93,6 @@ impl BucketService for Api {
         // The answer must still say which node or step hangs.
         let check = self.admin().check_bucket(call.deadline - call.remaining() / 8).await;
         let check = check.map_err(self.refused(&call))?;
-        let backup = |BucketBackup { name, is_locked, is_restorable }| v1::BucketBackup {
-            name,
-            locked: is_locked,
-            restorable: is_restorable,
-        };
         let cluster = *self.parts.cluster.borrow();
         Ok(Response::new(v1::CheckBucketResponse {
             cluster_id: cluster.map(|id| Bytes::copy_from_slice(&id.0)).unwrap_or_default(),
@@ -92,6 +100,7 @@ impl BucketService for Api {
             nodes: check.nodes.into_iter().map(node).collect(),
             backups_error: check.backups.as_ref().err().cloned().unwrap_or_default(),
             backups: check.backups.into_iter().flatten().map(backup).collect(),
+            old_versions: Some(check.old_versions.unwrap_or_default()),
             ..Default::default()
         }))
     }

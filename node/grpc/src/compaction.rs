@@ -57,13 +57,14 @@ impl CompactionService for Api {
         let (_, at) = named.map_err(self.refused(&call))?;
         let erasure = KeyErasure { id: erasure_id(request.erasure_id)?, at, key: request.key };
         let progress = self.admin().erase_key(erasure, deadline).await;
-        let ErasureProgress { tombstone, pending, backups } =
+        let ErasureProgress { tombstone, pending, backups, old_versions } =
             progress.map_err(self.refused(&call))?;
         Ok(Response::new(v1::EraseKeyResponse {
             done: pending.is_none(),
             pending: pending.unwrap_or_default(),
             tombstone_offset: tombstone,
             backups,
+            old_versions: old_versions.unwrap_or_default(),
             ..Default::default()
         }))
     }

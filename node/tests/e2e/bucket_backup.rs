@@ -8,12 +8,16 @@ use crate::first_steps::words;
 
 /// The id that the page shows.
 const SHOWN_ID: &str = "8mXlQ0d1T9aUe3kZr7VfBw";
-const BACKUP: &str = "waymark cluster backup --config node-1.toml --bucket";
+pub(crate) const BACKUP: &str = "waymark cluster backup --config node-1.toml --bucket";
 const TIERED: &str = "-c remote.storage.enable=true -c segment.bytes=65536";
 const LISTS: &str = "waymark user list; waymark schema list; waymark topic list";
 
 fn configure(machines: &Machines) {
     machines.secure();
+    add_bucket(machines);
+}
+
+pub(crate) fn add_bucket(machines: &Machines) {
     machines.run(
         r#"mkdir -p bucket
         for file in node-*.toml; do
@@ -123,7 +127,7 @@ fn bad_restores_are_refused(machines: &Machines, cluster: &str) {
     let (part, restore) = (part.trim(), format!("{restore} {cluster}/nightly"));
     machines.expect(&format!("mv {part} part; {restore}"), 2, "part-0 is missing");
     machines.expect(&restore, 2, "partition 1 of topic orders, offsets");
-    machines.expect(&format!("{restore} --accept-loss"), 0, "lacks offloaded records");
+    machines.expect(&format!("{restore} --accept-loss"), 0, "lacks records");
     machines.run(&format!(
         "rm -r data-1; find bucket -mindepth 1 -maxdepth 1 ! -name {cluster} -exec rm -r {{}} +"
     ));

@@ -15,6 +15,7 @@ macro_rules! skipped {
 mod admin;
 mod audit_topic;
 mod backup;
+mod backup_damage;
 mod bucket_backup;
 mod bucket_commands;
 mod cluster;
@@ -24,6 +25,7 @@ mod compacted_topic;
 mod configuration;
 mod console;
 mod delivery_log;
+mod earlier_buckets;
 mod earlier_releases;
 mod ecosystem;
 mod erasure;

@@ -16,7 +16,9 @@ use crate::metrics::get;
 
 const REWRITE: &str = "WAYMARK_REWRITE_REFERENCE";
 /// The labels of the metrics that have no series in a quiet cluster.
-const RARE_SERIES: [(&str, &str); 22] = [
+const RARE_SERIES: [(&str, &str); 24] = [
+    ("waymark_backup_restorable", "backup"),
+    ("waymark_backup_timestamp_seconds", "backup"),
     ("waymark_tls_certificate_expiry_seconds", "certificate"),
     ("waymark_produce_failures_total", "code"),
     ("waymark_fetch_failures_total", "code"),

@@ -184,5 +184,7 @@ pub(super) async fn erase(call: &ApiCall) -> ApiResult {
         "confirmed_nodes": erasure.confirmed_nodes,
         "pending": erasure.pending,
         "backups": erasure.backups,
+        "old_versions": erasure.old_versions,
+        "not_erased": waymark_client::Erasure::NOT_ERASED,
     }))
 }

@@ -52,11 +52,13 @@ export function DeleteTopic({ topic }) {
 export function EraseKey({ topic }) {
   const [key, setKey] = useState('');
   const submit = async () => {
-    /** @type {{ confirmed: boolean, confirmed_nodes: number[], pending: string[], backups: string[] }} */
-    const { confirmed, confirmed_nodes: nodes, pending, backups } = await change('topic/erase', { topic, key: { text: key } });
+    /** @type {{ confirmed: boolean, confirmed_nodes: number[], pending: string[], backups: string[], old_versions: string[], not_erased: string }} */
+    const { confirmed, confirmed_nodes: nodes, pending, backups, old_versions: versions, not_erased: copies } = await change('topic/erase', { topic, key: { text: key } });
     const byWhom = nodes.length ? `Confirmed by ${nodeNames(nodes)}.` : 'No node has confirmed it.';
     const kept = backups.length ? ` These backups may still have values: ${backups.join(', ')}.` : '';
-    if (confirmed) return html`<${Banner} tone="healthy">No file of any replica has a value of this key. ${byWhom}${kept}<//>`;
+    const tone = backups.length || versions.length ? 'warning' : 'healthy';
+    const remaining = [...versions, copies].map((what) => html`<li>${prose(what)}</li>`);
+    if (confirmed) return html`<${Banner} tone=${tone}>No file of any replica has a value of this key. ${byWhom}${kept}<//><ul>${remaining}</ul>`;
     return html`<${Banner} tone="warning">The erasure is not complete: repeat it later. ${byWhom}<//><ul>${pending.map((why) => html`<li>${prose(why)}</li>`)}</ul>`;
   };
   return html`<${ChangeDialog} title="Erase key" verb="Erase" command=${command('topic erase', [topic], { key })} submit=${submit} confirm=${topic}>

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use async_trait::async_trait;
 use tokio::time::Instant;
 pub use waymark_node_consensus::{BucketFault, BucketProbe, BucketReport, BucketStep, TierStatus};
+pub use waymark_node_storage::backup::BackupVerdict;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::NodeId;
 
@@ -17,8 +18,10 @@ pub struct BucketBackup {
     pub name: String,
     /// Whether a command holds its lock, or has died with it.
     pub is_locked: bool,
-    /// Whether a run has finished.
-    pub is_restorable: bool,
+    /// When its last finished run began, Unix ms, if that is known.
+    pub time_ms: Option<i64>,
+    /// Whether it can be restored.
+    pub verdict: BackupVerdict,
 }
 
 /// The bucket as all nodes see it.
@@ -30,6 +33,8 @@ pub struct BucketCheck {
     pub nodes: Vec<(NodeId, Result<BucketProbe, String>)>,
     /// The cluster's backups, or why they cannot be listed.
     pub backups: Result<Vec<BucketBackup>, String>,
+    /// The versions that the store keeps of deleted objects, or why that is unknown.
+    pub old_versions: Option<String>,
 }
 
 impl Topic {

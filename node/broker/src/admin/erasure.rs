@@ -28,6 +28,8 @@ pub struct ErasureProgress {
     pub pending: Option<String>,
     /// The backups in the bucket that still have replaced bundles of the partition.
     pub backups: Vec<String>,
+    /// The versions that the store keeps of its deleted objects, or why that is unknown.
+    pub old_versions: Option<String>,
 }
 
 /// The two steps of an erasure. Each may outlast a call, and goes on when the call is repeated.

@@ -32,8 +32,8 @@ use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 
 pub use self::backup::{BackupAdmin, CheckpointRange, HeldCheckpoint, SegmentKey};
 pub use self::bucket::{
-    BucketAdmin, BucketBackup, BucketCheck, BucketFault, BucketProbe, BucketReport, BucketStep,
-    TierStatus,
+    BackupVerdict, BucketAdmin, BucketBackup, BucketCheck, BucketFault, BucketProbe, BucketReport,
+    BucketStep, TierStatus,
 };
 pub use self::bundles::{BundleAdmin, BundleFindings, RepairedBundle};
 pub use self::config_changes::stage_config;

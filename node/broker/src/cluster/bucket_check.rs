@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use waymark_node_state::Catalog;
-use waymark_node_storage::backup::{BackupListing, list_in_bucket};
+use waymark_node_storage::bucket::names;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::NodeId;
 
-use crate::admin::{BucketAdmin, BucketBackup, BucketCheck, BucketProbe};
-use crate::{Broker, BrokerCore};
+use crate::admin::{BucketAdmin, BucketCheck, BucketProbe};
+use crate::{Broker, BrokerCore, backup_checks, old_versions};
 
 /// A sound store answers a probe's few requests much sooner.
 const CHECK_TIME: Duration = Duration::from_secs(15);
@@ -24,9 +24,11 @@ impl BucketAdmin for Broker {
         let mut nodes: Vec<NodeId> = core.peer_ids().chain([core.node]).collect();
         nodes.sort_unstable();
         let probes = join_all(nodes.into_iter().map(|node| probe(core, node, deadline)));
-        let (nodes, backups) = futures::join!(probes, backups(core, deadline));
+        let probes = async { (probes.await, kept_versions(core, deadline).await) };
+        let ((nodes, old_versions), backups) =
+            futures::join!(probes, backup_checks::check_all(core, deadline));
         let claim_number = core.catalog(Catalog::bucket_claim)?.confirmed;
-        Ok(BucketCheck { claim_number, nodes, backups })
+        Ok(BucketCheck { claim_number, nodes, backups, old_versions })
     }
 
     async fn force_claim(&self, deadline: Instant) -> Result<(), Failure> {
@@ -47,14 +49,14 @@ async fn probe(
     (node, outcome)
 }
 
-async fn backups(core: &BrokerCore, deadline: Instant) -> Result<Vec<BucketBackup>, String> {
-    let (store, cluster) = core.bucket().map_err(|error| error.to_string())?;
-    let listed = timeout_at(deadline, list_in_bucket(store.bucket(), cluster)).await;
-    let listed = listed.map_err(|_| "the bucket has not answered in time")?;
-    let backup = |BackupListing { name, is_locked, has_index, .. }| BucketBackup {
-        name,
-        is_locked,
-        is_restorable: has_index,
-    };
-    Ok(listed.map_err(|error| error.to_string())?.into_iter().map(backup).collect())
+/// The probes have just deleted objects, so their folder tells even before the first sweep.
+async fn kept_versions(core: &BrokerCore, deadline: Instant) -> Option<String> {
+    let (store, cluster) = core.bucket().ok()?;
+    for folder in [names::topics(cluster), names::backups(cluster), names::probes(cluster)] {
+        let found = old_versions::describe(store.bucket().as_ref(), &folder, deadline).await;
+        if found.is_some() {
+            return found;
+        }
+    }
+    None
 }

@@ -22,6 +22,7 @@ use super::plan::{CompactedLog, Limit};
 use crate::Broker;
 use crate::admin::{ErasureProgress, KeyErasure};
 use crate::logs::Append;
+use crate::old_versions;
 use crate::refusal::failure;
 use crate::retention::PROPOSAL_TIME;
 use crate::tenants::Writer;
@@ -158,12 +159,15 @@ async fn erase(
         return Ok(pending);
     }
     // Even if the log had no value: an expired bundle or an abandoned upload may have one.
-    pass.core.bucket().map_err(StoreError::from)?;
+    let (store, folder) = pass.core.folder_of(pass.at).map_err(StoreError::from)?;
     let turn = turn.ok_or(PassError::Interrupted)?;
     match Box::pin(sweep_after_erasure(pass.core, pass.shard, pass.at, &turn)).await {
         Ok(backups) => progress.backups = backups,
         Err(error) => return Ok(Some(format!("the bucket is not swept yet: {error}"))),
     }
+    let deadline = Instant::now() + store.settings().request_timeout;
+    progress.old_versions =
+        old_versions::describe(store.bucket().as_ref(), &folder.name(), deadline).await;
     Ok(None)
 }
 

@@ -15,7 +15,9 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{OnceCell, mpsc};
 use tokio_util::task::AbortOnDropHandle;
 use waymark_node_consensus::env::Compute;
-use waymark_node_storage::bucket::{Bucket, BucketError, BucketErrorKind, ListedObject};
+use waymark_node_storage::bucket::{
+    Bucket, BucketError, BucketErrorKind, ListedObject, OldVersion,
+};
 
 use super::failure::{BucketAction, ExchangeCause, diagnose, exchange_in};
 use super::stores::{CloudStore, StoreSettings};
@@ -120,6 +122,11 @@ impl Bucket for CloudBucket {
     async fn copy(&self, from: &str, to: &str) -> Result<(), BucketError> {
         let (requests, from, to) = (Arc::clone(&self.requests), from.to_owned(), to.to_owned());
         self.spawn(async move { requests.copy(&from, &to).await }).await
+    }
+
+    async fn old_versions(&self, folder: &str) -> Result<Vec<OldVersion>, BucketError> {
+        let (requests, folder) = (Arc::clone(&self.requests), folder.to_owned());
+        self.spawn(async move { requests.old_versions(&folder).await }).await
     }
 }
 
@@ -236,5 +243,18 @@ impl CloudRequests {
             return Err(of_source);
         }
         Err(error)
+    }
+
+    /// An error does not name the folder, so that it reads the same for all partitions of a topic.
+    async fn old_versions(&self, folder: &str) -> Result<Vec<OldVersion>, BucketError> {
+        let CloudStore::S3(store, versions) = self.store().await? else {
+            let why = "only S3 is asked for them: check the bucket's versioning and soft deletion \
+                       with the cloud's own tools";
+            return Err(BucketError::new(BucketErrorKind::Misconfigured, why));
+        };
+        versions.first_old(store, &format!("{}/", self.path(folder)?)).await.map_err(|error| {
+            let (kind, why) = diagnose(&error, BucketAction::ListVersions, self.settings.cloud);
+            BucketError::new(kind, why)
+        })
     }
 }

@@ -72,17 +72,21 @@ impl StoreConnector {
             _serving: AbortOnDropHandle::new(tokio::spawn(connection)),
         })
     }
-}
 
-impl HttpConnector for StoreConnector {
-    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+    pub(super) fn client(&self, options: &ClientOptions) -> HttpClient {
         let allows_http = options.get_config_value(&ClientConfigKey::AllowHttp);
-        Ok(HttpClient::new(ConnectionPool {
+        HttpClient::new(ConnectionPool {
             connector: self.clone(),
             allows_plaintext: allows_http.as_deref() == Some("true"),
             idle: Mutex::default(),
             exchanges: Semaphore::new(CONNECTIONS),
-        }))
+        })
+    }
+}
+
+impl HttpConnector for StoreConnector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(self.client(options))
     }
 }
 

@@ -20,6 +20,7 @@ pub(super) enum BucketAction {
     Create,
     Copy,
     List,
+    ListVersions,
     Delete,
 }
 
@@ -30,6 +31,7 @@ impl BucketAction {
             Self::Write | Self::Create => "write",
             Self::Copy => "copy",
             Self::List => "list",
+            Self::ListVersions => "list versions",
             Self::Delete => "delete",
         }
     }
@@ -42,6 +44,7 @@ impl BucketAction {
             (Cloud::S3, Self::Write | Self::Create) => "s3:PutObject",
             (Cloud::S3, Self::Copy) => "s3:GetObject and s3:PutObject",
             (Cloud::S3, Self::List) => "s3:ListBucket",
+            (Cloud::S3, Self::ListVersions) => "s3:ListBucketVersions",
             (Cloud::S3, Self::Delete) => "s3:DeleteObject",
             (Cloud::Google, _) => "the role Storage Object User",
             (Cloud::Azure, _) => "the role Storage Blob Data Contributor",
@@ -153,7 +156,7 @@ impl StoreRefusal {
                 (Kind::Misconfigured, "its clock differs from this machine's: set the clocks")
             }
             (_, "InvalidObjectState" | "BlobArchived") => (
-                Kind::Misconfigured,
+                Kind::Archived,
                 "the object is archived: bring it back, and remove the bucket's lifecycle rule",
             ),
             (401, _)

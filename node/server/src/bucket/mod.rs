@@ -6,12 +6,14 @@
 //! | `cloud` | the requests of the trait `Bucket`, on threads of their own |
 //! | `stores` | each cloud's server, and where its keys come from |
 //! | `connections` | HTTP and TLS, idle connections, and retries |
+//! | `versions` | the versions that S3 keeps of deleted objects |
 //! | `failure` | why an exchange has failed, without any secret, and what cures it |
 
 mod cloud;
 mod connections;
 mod failure;
 mod stores;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

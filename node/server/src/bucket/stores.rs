@@ -14,6 +14,7 @@ use waymark_node_storage::bucket::{BucketError, BucketErrorKind};
 use waymark_proto::transport::Dial;
 
 use super::connections::StoreConnector;
+use super::versions::VersionRequests;
 
 /// The variables with which AWS tells a container or a pod about its role.
 const AWS_ROLE: [(&str, AmazonS3ConfigKey); 8] = [
@@ -43,7 +44,7 @@ const AZURE_KEYS: [(&[&str], AzureConfigKey, &str); 3] = [
 
 /// The client of one bucket.
 pub(super) enum CloudStore {
-    S3(AmazonS3),
+    S3(AmazonS3, VersionRequests),
     Google(GoogleCloudStorage),
     Azure(MicrosoftAzure),
 }
@@ -51,7 +52,7 @@ pub(super) enum CloudStore {
 impl CloudStore {
     pub(super) fn objects(&self) -> &dyn ObjectStore {
         match self {
-            Self::S3(store) => store,
+            Self::S3(store, _) => store,
             Self::Google(store) => store,
             Self::Azure(store) => store,
         }
@@ -60,7 +61,7 @@ impl CloudStore {
     /// Gets a key unless a valid one is at hand, so that a failure is not taken for the store's.
     pub(super) async fn renew_key(&self) -> object_store::Result<()> {
         match self {
-            Self::S3(store) => store.credentials().get_credential().await.map(drop),
+            Self::S3(store, _) => store.credentials().get_credential().await.map(drop),
             Self::Google(store) => store.credentials().get_credential().await.map(drop),
             Self::Azure(store) => store.credentials().get_credential().await.map(drop),
         }
@@ -115,7 +116,7 @@ impl StoreSettings {
             misconfigured(format!("correct bucket.ca_file: {}", error.message()))
         })?;
         match self.cloud {
-            Cloud::S3 => self.s3(connector).map(CloudStore::S3),
+            Cloud::S3 => self.s3(connector),
             Cloud::Google => self.google(connector).map(CloudStore::Google),
             Cloud::Azure => self.azure(connector).map(CloudStore::Azure),
         }
@@ -151,7 +152,7 @@ impl StoreSettings {
         }
     }
 
-    fn s3(&self, connector: StoreConnector) -> Result<AmazonS3, BucketError> {
+    fn s3(&self, connector: StoreConnector) -> Result<CloudStore, BucketError> {
         let endpoint = self.endpoint(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"])?;
         let region = match self.section.region.as_str() {
             "" => self.word(&["AWS_REGION", "AWS_DEFAULT_REGION"])?.unwrap_or("us-east-1"),
@@ -160,6 +161,13 @@ impl StoreSettings {
         if !region.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) {
             return Err(misconfigured("AWS_REGION is no region's name: set bucket.region"));
         }
+        let server =
+            endpoint.map_or_else(|| format!("https://s3.{region}.amazonaws.com"), str::to_owned);
+        let versions = VersionRequests {
+            client: connector.client(&options_for(endpoint)),
+            bucket_url: format!("{server}/{}", self.name),
+            region: region.to_owned(),
+        };
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(&self.name)
             .with_region(region)
@@ -185,7 +193,8 @@ impl StoreSettings {
                 builder = builder.with_token(token);
             }
         }
-        builder.build().map_err(|_| unusable_key("the variables AWS_*", "a key's id and secret"))
+        let store = builder.build().map(|store| CloudStore::S3(store, versions));
+        store.map_err(|_| unusable_key("the variables AWS_*", "a key's id and secret"))
     }
 
     fn google(&self, connector: StoreConnector) -> Result<GoogleCloudStorage, BucketError> {

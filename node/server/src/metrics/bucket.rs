@@ -4,6 +4,7 @@
 use std::fmt;
 
 use waymark_node_base::metrics::Counter;
+use waymark_node_storage::backup::BackupVerdict;
 use waymark_node_storage::bundles::BundleStats;
 
 use super::family::{Family, MetricsPage, counter, gauge, whole};
@@ -45,6 +46,15 @@ static HITS: Family =
 static MISSES: Family =
     counter("bucket_cache_misses", "Reads of offloaded records that had to wait for a download.");
 static DELETED: Family = counter("bucket_deleted_objects", "Objects deleted from the bucket.");
+static BACKUP_TIME: Family = gauge(
+    "backup_timestamp",
+    "Start of the last finished run of a backup in the bucket, Unix time, at the catalog's leader.",
+)
+.seconds();
+static RESTORABLE: Family = gauge(
+    "backup_restorable",
+    "1 if a backup in the bucket had all its objects at its last check. Absent while that is unknown.",
+);
 
 /// A counter of the bucket and its accessor.
 type OfStats = (&'static Family, fn(&BundleStats) -> &Counter);
@@ -79,6 +89,25 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     for (family, of) in OF_STATS {
         let mut series = page.family(family)?;
         store.iter().try_for_each(|store| series.counter(&[], of(store.stats()).get()))?;
+    }
+    write_backups(scrape, page)
+}
+
+fn write_backups(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
+    let backups = scrape.sources.broker.checked_backups();
+    {
+        let mut series = page.family(&BACKUP_TIME)?;
+        for (name, found) in &backups {
+            let Some(time_ms) = found.time_ms else { continue };
+            series.gauge(&[("backup", name)], whole(time_ms / 1000))?;
+        }
+    }
+    let mut series = page.family(&RESTORABLE)?;
+    for (name, found) in &backups {
+        if !matches!(found.verdict, BackupVerdict::Unknown(_)) {
+            series
+                .gauge(&[("backup", name)], (found.verdict == BackupVerdict::Restorable).into())?;
+        }
     }
     Ok(())
 }

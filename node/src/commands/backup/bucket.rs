@@ -1,6 +1,7 @@
 //! Finds the backup that `--bucket` names, in the bucket of a node's configuration.
 
 use std::fmt::Display;
+use std::ops::Range;
 use std::str::FromStr;
 
 use serde_json::{Value, json};
@@ -46,6 +47,8 @@ pub(super) fn refused(why: impl Display) -> Failure {
 
 /// Returns the JSON and the lines of text for bundles whose loss was accepted.
 pub(super) fn defects_output(defects: &[BundleDefect]) -> (Value, Vec<String>) {
+    let range =
+        |lost: &Range<i64>| json!({ "first_offset": lost.start, "last_offset": lost.end - 1 });
     let entry = |defect: &BundleDefect| {
         json!({
             "topic": defect.topic,
@@ -53,9 +56,17 @@ pub(super) fn defects_output(defects: &[BundleDefect]) -> (Value, Vec<String>) {
             "first_offset": defect.offsets.start,
             "last_offset": defect.offsets.end - 1,
             "cause": defect.what,
+            "lost": Vec::from_iter(defect.lost.iter().map(range)),
         })
     };
-    let line = |defect: &BundleDefect| format!("  damaged: {}", printable(defect));
+    let line = |defect: &BundleDefect| {
+        let lost = defect.lost.iter().map(|lost| format!("{} to {}", lost.start, lost.end - 1));
+        format!(
+            "  damaged: {}. Lost: offsets {}",
+            printable(defect),
+            Vec::from_iter(lost).join(", ")
+        )
+    };
     let mut lines: Vec<String> = defects.iter().take(MOST_LISTED).map(line).collect();
     if defects.len() > MOST_LISTED {
         lines.push(format!("  and {} more, which JSON lists", defects.len() - MOST_LISTED));

@@ -3,6 +3,7 @@
 
 mod bucket;
 mod dropped_topics;
+mod loss;
 mod restore;
 mod source;
 mod take;

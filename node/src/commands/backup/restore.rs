@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use indicatif::HumanBytes;
+use indicatif::{HumanBytes, ProgressBar};
 use serde_json::{Value, json};
 use waymark_client::cli::{EXIT_CODES, Failure, HostCommand};
 use waymark_client::{Clock as _, SystemClock};
@@ -13,9 +13,10 @@ use waymark_node::config::Config;
 use waymark_node::consensus::{RestoreError, RestoreOptions, RestorePlan};
 use waymark_node::env::Env;
 use waymark_node::node::{plan_restore, restore};
+use waymark_node::state::access::AccessState;
 use waymark_node::state::catalog::LoweredOffset;
 use waymark_node::storage::backup::{
-    Backup, BackupError, BucketBackup, BundleCheck, OpenBackup, ShardManifest,
+    Backup, BackupError, BucketBackup, BundleCheck, BundleDefect, OpenBackup, ShardManifest,
 };
 use waymark_node::storage::bundles::BundleStore;
 use waymark_node::storage::disk::Disk;
@@ -23,7 +24,7 @@ use waymark_node::storage::tables::MemoryTables;
 use waymark_proto::printable::printable;
 
 use super::bucket::{BackupAddress, defects_output, not_found, open_store, refused};
-use super::{open_to_read, progress_bar, time_text, unusable};
+use super::{loss, open_to_read, progress_bar, time_text, unusable};
 use crate::commands::recover::give_back;
 use crate::commands::{CommandFailure, node};
 
@@ -53,8 +54,8 @@ pub(super) struct RestoreArguments {
     /// Set retention.ms=-1 on every topic, so that records which have expired since the backup stay
     #[arg(long)]
     keep_expired: bool,
-    /// Restore although objects of offloaded records are missing or damaged, and name them
-    #[arg(long, conflicts_with = "directory")]
+    /// Read all of the backup, and leave gaps for what is missing, damaged or archived
+    #[arg(long)]
     accept_loss: bool,
     /// Only read all of the backup and show what a restore would change; ignores the data directory
     #[arg(long)]
@@ -71,6 +72,13 @@ struct SavedBackup {
 }
 
 impl SavedBackup {
+    async fn open(config: &Config, arguments: &RestoreArguments) -> Result<Self, Failure> {
+        match &arguments.bucket {
+            Some(address) => Self::in_bucket(config, address).await,
+            None => Self::in_directory(&arguments.directory.clone().unwrap_or_default()).await,
+        }
+    }
+
     async fn in_directory(directory: &Path) -> Result<Self, Failure> {
         let missing = || unusable(directory, "the directory does not exist: name that of a backup");
         let disk = open_to_read(directory)?.ok_or_else(missing)?;
@@ -101,10 +109,36 @@ impl SavedBackup {
         Ok(Self { label: label.into(), backup, disk: Box::new(disk), store: Some(store) })
     }
 
+    fn checking_bar(&self) -> Result<ProgressBar, BackupError> {
+        let offloaded: u64 = self.backup.bundles()?.iter().map(|(_, bundle)| bundle.bytes).sum();
+        Ok(progress_bar("checking", self.backup.bytes() + offloaded))
+    }
+
+    /// Reads everything, and gives up what is lost.
+    async fn accept_loss(
+        &mut self,
+        config: &Config,
+        arguments: &RestoreArguments,
+    ) -> Result<Vec<BundleDefect>, Failure> {
+        let index = self.backup.encode();
+        let bar = self.checking_bar().map_err(|error| unusable(&self.label, error))?;
+        let progress = |bytes| bar.inc(bytes);
+        let found =
+            self.backup.accept_loss(self.disk.as_ref(), self.store.as_ref(), &progress).await;
+        let defects = found.map_err(|error| unusable(&self.label, error))?;
+        // Objects also vanish when a share is unmounted, or a run replaces the backup.
+        if !defects.is_empty() && Self::open(config, arguments).await?.backup.encode() != index {
+            return Err(unusable(
+                &self.label,
+                "the backup was replaced during its check: restore again",
+            ));
+        }
+        Ok(defects)
+    }
+
     /// Reads all segments. A restore does not read the bundles, which the store copies itself.
     async fn check(&self, reads_bundles: bool) -> Result<(), BackupError> {
-        let offloaded: u64 = self.backup.bundles()?.iter().map(|(_, bundle)| bundle.bytes).sum();
-        let bar = progress_bar("checking", self.backup.bytes() + offloaded);
+        let bar = self.checking_bar()?;
         let progress = |bytes| bar.inc(bytes);
         self.backup.check(self.disk.as_ref(), &progress).await?;
         let check = if reads_bundles { BundleCheck::Bytes } else { BundleCheck::Sizes };
@@ -119,18 +153,18 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
     let of_node = |failure: CommandFailure| HostCommand::unusable(failure.0);
     let config = node::read(arguments.config.as_deref()).map_err(of_node)?;
     let data = Path::new(&config.node.data);
-    let saved = match &arguments.bucket {
-        Some(address) => SavedBackup::in_bucket(&config, address).await?,
-        None => SavedBackup::in_directory(&arguments.directory.clone().unwrap_or_default()).await?,
-    };
-    let SavedBackup { label, backup, disk, .. } = &saved;
+    let mut saved = SavedBackup::open(&config, arguments).await?;
+    let label = &saved.label.clone();
     let name = arguments.name.clone().unwrap_or_default();
     let options = RestoreOptions { name, keeps_expired: arguments.keep_expired };
-    let mut plan =
-        plan_restore(&config, backup, &options).map_err(|error| unusable(label, error))?;
-    // The check of a large backup takes hours, so these mistakes are reported before it.
+    let plan_for = |backup: &Backup| {
+        plan_restore(&config, backup, &options).map_err(|error| unusable(label, error))
+    };
+    let mut plan = plan_for(&saved.backup)?;
+    // The check of a large backup takes hours, so these mistakes are reported before it. But the
+    // cluster's id depends on what is lost.
     if !arguments.dry_run {
-        check_settings(&config, &plan).map_err(HostCommand::unusable)?;
+        check_settings(&config, (!arguments.accept_loss).then_some(&plan))?;
     }
     if !arguments.dry_run
         && let Some(target) = open_to_read(data)?
@@ -138,14 +172,17 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
         let reserve = config.store.min_free_bytes.0;
         plan.check_disk(&target, reserve).await.map_err(|error| unusable(data, error))?;
     }
-    match Box::pin(saved.check(arguments.dry_run)).await {
-        Err(BackupError::DamagedBundles(found)) if arguments.accept_loss => {
-            plan.accepted_defects = found;
-        }
-        checked => checked.map_err(|error| unusable(label, error))?,
+    let mut defects = Vec::new();
+    if arguments.accept_loss {
+        defects = Box::pin(saved.accept_loss(&config, arguments)).await?;
+        plan = plan_for(&saved.backup)?;
+    } else {
+        Box::pin(saved.check(arguments.dry_run)).await.map_err(|error| unusable(label, error))?;
     }
-    let report = report(backup, &plan, config.node.id, arguments.dry_run);
+    let SavedBackup { backup, disk, .. } = &saved;
+    let report = report(backup, &plan, &defects, config.node.id, arguments);
     if !arguments.dry_run {
+        check_settings(&config, Some(&plan))?;
         let env = node::environment(&config).map_err(|failure| of_node(failure.into()))?;
         // Every start rebuilds the tables.
         let env = Env { tables: Arc::new(MemoryTables::default()), ..env };
@@ -163,17 +200,20 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
     Ok(report)
 }
 
-fn check_settings(config: &Config, plan: &RestorePlan) -> Result<(), String> {
+fn check_settings(config: &Config, plan: Option<&RestorePlan>) -> Result<(), Failure> {
     if !config.cluster.seeds.is_empty() {
         let why = "cluster.seeds names no node ids, so each node would become a cluster of its own: \
                    restore with a configuration that has cluster.nodes instead";
-        return Err(why.to_owned());
+        return Err(refused(why));
     }
+    let Some(plan) = plan else { return Ok(()) };
     let (set, new) = (&config.cluster.id, plan.cluster);
     if set.is_empty() || set.parse() == Ok(new) {
         return Ok(());
     }
-    Err(format!("cluster.id is {set}, but a restored cluster has a new id: set it to {new}"))
+    Err(refused(format!(
+        "cluster.id is {set}, but a restored cluster has a new id: set it to {new}"
+    )))
 }
 
 /// Returns the topics from which retention will remove records as soon as the cluster runs.
@@ -190,39 +230,64 @@ fn expired_topics<'a>(backup: &Backup, plan: &'a RestorePlan) -> BTreeSet<&'a st
 }
 
 /// Lists who can log in and what each may do: a restore undoes every revocation since the backup.
-fn access_lines(users: &[&String], acls: &[String]) -> Vec<String> {
-    if users.is_empty() && acls.is_empty() {
-        return Vec::new();
+fn access_lines(access: &AccessState) -> Vec<String> {
+    let heading = "Users, passwords, roles and ACLs return as they were then. Repeat every later removal, denial, revocation and change of a password.";
+    let users = access.users.keys().map(|user| {
+        let kept = access.old_passwords.get(user).into_iter().flatten();
+        match kept.map(|old| old.until_ms).max().filter(|end| *end > SystemClock.now_ms()) {
+            Some(end) => format!("user {user}, also with an old password until {}", time_text(end)),
+            None => format!("user {user}"),
+        }
+    });
+    let roles = access.roles.users().into_iter();
+    let roles = roles.map(|(role, holders)| format!("role {role}, held by {}", holders.join(", ")));
+    let acls = access.acls.iter().map(|acl| format!("ACL: {acl}"));
+    let mut lines: Vec<String> =
+        users.chain(roles).chain(acls).map(|line| format!("  {}", printable(line))).collect();
+    if !lines.is_empty() {
+        lines.insert(0, heading.to_owned());
     }
-    let heading = "Users, passwords and ACLs return as they were then. Repeat every later removal, denial, revocation and change of a password.";
-    let users = users.iter().map(|user| format!("  user {}", printable(user)));
-    let acls = acls.iter().map(|acl| format!("  ACL: {}", printable(acl)));
-    [heading.to_owned()].into_iter().chain(users).chain(acls).collect()
+    lines
 }
 
-fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Value, String) {
+fn lowered_output(
+    LoweredOffset { group, topic, partition, from, to }: &LoweredOffset,
+) -> (Value, String) {
+    let json = json!({
+        "group": group, "topic": topic, "partition": partition, "from": from, "to": to,
+    });
+    let line = format!(
+        "  group {group:?}: the offset of {topic}/{partition} drops from {from} to the end, {to}"
+    );
+    (json, line)
+}
+
+fn report(
+    backup: &Backup,
+    plan: &RestorePlan,
+    defects: &[BundleDefect],
+    node: u32,
+    arguments: &RestoreArguments,
+) -> (Value, String) {
+    let dry_run = arguments.dry_run;
+    let has_read_all = dry_run || arguments.accept_loss || plan.bundles.is_empty();
     let (time, bytes) = (time_text(backup.time_ms), HumanBytes(plan.bytes()));
-    let (damaged, mut lines) = defects_output(&plan.accepted_defects);
-    let verdict = if lines.is_empty() { "is whole." } else { "lacks offloaded records:" };
-    lines.insert(0, format!("The backup of cluster {} as of {time} {verdict}", backup.cluster));
+    let verdict = loss::verdict(defects, has_read_all);
+    let mut lines =
+        vec![format!("The backup of cluster {} as of {time} {verdict}", backup.cluster)];
+    let warnings = loss::warnings(backup, &plan.catalog, defects);
+    lines.extend(defects_output(defects).1);
+    lines.extend(warnings.iter().map(|warning| format!("  warning: {warning}")));
     lines.extend(plan.changes.topics.iter().map(|change| format!("  {change}")));
-    let mut lowered = Vec::new();
-    for LoweredOffset { group, topic, partition, from, to } in &plan.changes.offsets {
-        lines.push(format!(
-            "  group {group:?}: the offset of {topic}/{partition} drops from {from} to the end, {to}"
-        ));
-        lowered.push(json!({
-            "group": group, "topic": topic, "partition": partition, "from": from, "to": to,
-        }));
-    }
+    let (lowered, notes): (Vec<_>, Vec<_>) =
+        plan.changes.offsets.iter().map(lowered_output).unzip();
+    lines.extend(notes);
     let expired = expired_topics(backup, plan);
     lines.extend(expired.iter().map(|topic| {
         format!("  topic {topic}: retention will remove expired records; --keep-expired keeps them")
     }));
     let access = plan.catalog.access();
-    let users: Vec<&String> = access.users.keys().collect();
-    let acls: Vec<String> = access.acls.iter().map(ToString::to_string).collect();
-    lines.extend(access_lines(&users, &acls));
+    lines.extend(access_lines(access));
     let nodes: Vec<u32> = plan.catalog.nodes().map(|entry| entry.node.0).collect();
     let (cluster, count) = (plan.cluster, nodes.len());
     let offloaded: u64 = plan.bundles.iter().map(|(.., bundle)| bundle.bytes).sum();
@@ -247,12 +312,15 @@ fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Val
         "nodes": nodes,
         "bytes": plan.bytes(),
         "offloaded_bytes": offloaded,
-        "damaged_bundles": damaged,
+        "damaged_bundles": defects_output(defects).0,
+        "read_all": has_read_all,
+        "warnings": warnings,
         "topic_changes": plan.changes.topics,
         "lowered_offsets": lowered,
         "expired_topics": expired,
-        "users": users,
-        "acls": acls,
+        "users": Vec::from_iter(access.users.keys()),
+        "roles": access.roles.users(),
+        "acls": Vec::from_iter(access.acls.iter().map(ToString::to_string)),
         "dry_run": dry_run,
     });
     (json, lines.join("\n"))

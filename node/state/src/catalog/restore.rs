@@ -5,6 +5,8 @@
 //! the catalog does not. The catalog wins, except over a deletion, whose records are gone, and
 //! over the start of tiering, whose records are only in the bucket.
 
+mod gaps;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_node_base::mutants;

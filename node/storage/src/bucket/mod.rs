@@ -33,6 +33,8 @@ pub enum BucketErrorKind {
     Unavailable,
     /// An object lacks the bytes that it must have.
     Damaged,
+    /// The store has moved an object to an archive, from which an operator can bring it back.
+    Archived,
 }
 
 /// A failed request. Its message names the cause and the cure, and never holds a secret.
@@ -56,6 +58,12 @@ impl BucketError {
     pub fn is_damage(&self) -> bool {
         matches!(self.kind, BucketErrorKind::NotFound | BucketErrorKind::Damaged)
     }
+
+    /// Returns whether an object is missing, wrong or archived. An outage says nothing of it.
+    #[must_use]
+    pub fn is_unreadable_object(&self) -> bool {
+        self.is_damage() || self.kind == BucketErrorKind::Archived
+    }
 }
 
 /// An entry of a listing.
@@ -65,6 +73,15 @@ pub struct ListedObject {
     pub name: String,
     /// Its size.
     pub bytes: u64,
+}
+
+/// What a store keeps of an object that was deleted or replaced.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OldVersion {
+    /// The object's name in the store, with the bucket's prefix.
+    pub key: String,
+    /// The store's id of the version.
+    pub id: String,
 }
 
 /// A store of objects that never change in part.
@@ -88,4 +105,9 @@ pub trait Bucket: Send + Sync + Debug + 'static {
     async fn delete(&self, names: &[String]) -> Result<(), BucketError>;
     /// Copies an object inside the store.
     async fn copy(&self, from: &str, to: &str) -> Result<(), BucketError>;
+    /// Returns some of the old versions below a folder, and none only if there is none. Fails if
+    /// that cannot be told. The default is for stores without versions.
+    async fn old_versions(&self, _folder: &str) -> Result<Vec<OldVersion>, BucketError> {
+        Ok(Vec::new())
+    }
 }

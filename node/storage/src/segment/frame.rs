@@ -64,6 +64,18 @@ pub(super) fn fields_of(batch: &[u8], append_time_ms: i64) -> Bytes {
     fields.freeze()
 }
 
+/// Returns the frames of stored batches, as if the entry of this index and term had carried them.
+pub(super) fn frames_of(batches: &[Bytes], entry: (u64, u64), append_time_ms: i64) -> Bytes {
+    let mut frames = BytesMut::new();
+    for batch in batches {
+        let mut fields = BytesMut::with_capacity(FRAME_OVERHEAD);
+        let stamp = batch.get(..STAMP_LEN).unwrap_or(batch);
+        put_fields(&mut fields, batch.len(), entry, append_time_ms, stamp);
+        frames.put(fields.chain(&batch[..]));
+    }
+    frames.freeze()
+}
+
 /// Returns the buffers to write for these frames, in file order. All heads share one allocation.
 pub(super) fn pieces(frames: &[SegmentFrame]) -> Vec<Bytes> {
     let mut heads = BytesMut::with_capacity(frames.len() * (FRAME_OVERHEAD + STAMP_LEN));

@@ -9,6 +9,7 @@ mod refusals;
 mod s3;
 mod s3_server;
 mod scripted_store;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

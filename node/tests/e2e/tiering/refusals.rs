@@ -59,7 +59,7 @@ async fn a_refusal_names_its_cause_and_its_cure_and_no_secret() {
         (refusal(400, "ExpiredToken"), Kind::Denied, "has expired"),
         (refusal(403, "AccessDenied"), Kind::Denied, "s3:GetObject"),
         (refusal(403, "RequestTimeTooSkewed"), Kind::Misconfigured, "set the clocks"),
-        (refusal(403, "InvalidObjectState"), Kind::Misconfigured, "lifecycle rule"),
+        (refusal(403, "InvalidObjectState"), Kind::Archived, "lifecycle rule"),
         (moved, Kind::Misconfigured, "set bucket.region to eu-west-1"),
         (answer(400, "", other_region), Kind::Misconfigured, "set bucket.region to eu-west-2"),
         (refusal(416, "InvalidRange"), Kind::Damaged, "too short"),
@@ -226,4 +226,30 @@ async fn a_store_with_tls_needs_a_trusted_certificate() {
     assert_error(read(&plain, "own").await, Kind::Misconfigured, "does not speak TLS");
     assert_eq!(secured.requests(), [""; 0]);
     assert_eq!(read(&secured, "own").await.unwrap(), "7");
+}
+
+#[tokio::test]
+async fn old_versions_are_found_on_any_page_and_a_store_that_does_not_tell_is_an_error() {
+    let store = ScriptedStore::start(None);
+    let bucket = bucket_at(&store, "s3://logs/prefix", &AWS);
+    let page = |is_latest: bool| {
+        let body = format!(
+            "<ListVersionsResult><IsTruncated>true</IsTruncated><NextKeyMarker>a&amp;b</NextKeyMarker>\
+             <Version><Key>k</Key><VersionId>7</VersionId><IsLatest>{is_latest}</IsLatest></Version>\
+             <DeleteMarker><IsLatest>false</IsLatest></DeleteMarker></ListVersionsResult>"
+        );
+        answer(200, "", &body)
+    };
+    let denied = refusal(403, "AccessDenied");
+    store.script(&[&denied, &page(true), &page(false)]);
+    assert_eq!(bucket.old_versions("a").await.unwrap()[0].id, "7");
+    assert!(store.requests()[2].contains("prefix=prefix%2Fa%2F&key-marker=a%26b"));
+    store.script(&[&denied]);
+    assert_error(bucket.old_versions("a").await, Kind::Denied, "s3:ListBucketVersions");
+    for useless in [answer(200, "", "<ListBucketResult/>"), page(true)] {
+        store.script(&[&useless]);
+        assert_error(bucket.old_versions("a").await, Kind::Misconfigured, "does not answer as");
+    }
+    let azure = bucket_at(&store, "az://logs", &AZURE);
+    assert_error(azure.old_versions("a").await, Kind::Misconfigured, "soft deletion");
 }

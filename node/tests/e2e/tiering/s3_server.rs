@@ -1,7 +1,7 @@
 //! Runs an S3 server on loopback, by `tests/s3_server/run.sh`.
 
 use std::fs::{self, OpenOptions};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 
 use tempfile::TempDir;
@@ -35,16 +35,25 @@ impl SeaweedServer {
         let mut server =
             Self { folder: TempDir::new().unwrap(), ports: free_ports(), process: None };
         server.spawn();
-        let mut create = Command::new("curl");
-        create.args(["--silent", "--fail", "--noproxy", "*", "--request", "PUT"]);
-        create.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", &format!("{KEY}:{SECRET}")]);
-        create.arg(format!("http://{}/waymark", server.address()));
-        eventually("the bucket is created", async || {
-            let status = create.status().unwrap();
-            status.success().then_some(()).ok_or(status)
-        })
-        .await;
+        eventually("the bucket is created", async || server.request("PUT", "", "")).await;
         Some(server)
+    }
+
+    /// Sends a request as the store's own tools would. The path follows the bucket's name.
+    pub(super) fn request(
+        &self,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<String, ExitStatus> {
+        let mut curl = Command::new("curl");
+        curl.args(["--silent", "--fail", "--noproxy", "*", "--request", method]);
+        curl.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", &format!("{KEY}:{SECRET}")]);
+        if !body.is_empty() {
+            curl.args(["--header", "content-type: application/xml", "--data-binary", body]);
+        }
+        let ran = curl.arg(format!("http://{}/waymark{path}", self.address())).output().unwrap();
+        ran.status.success().then(|| String::from_utf8_lossy(&ran.stdout).into()).ok_or(ran.status)
     }
 
     pub(super) fn address(&self) -> String {

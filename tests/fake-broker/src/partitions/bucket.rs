@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use tokio::time::Instant;
 use waymark_node_broker::admin::{
-    BucketAdmin, BucketBackup, BucketCheck, BucketFault, BucketProbe, BucketReport, BucketStep,
-    BundleAdmin, BundleFindings, RepairedBundle,
+    BackupVerdict, BucketAdmin, BucketBackup, BucketCheck, BucketFault, BucketProbe, BucketReport,
+    BucketStep, BundleAdmin, BundleFindings, RepairedBundle,
 };
 use waymark_node_storage::bundles::DownloadId;
 use waymark_proto::failure::Failure;
@@ -39,8 +39,10 @@ impl BucketAdmin for Fake {
             backups: Ok(vec![BucketBackup {
                 name: "nightly".to_owned(),
                 is_locked: true,
-                is_restorable: false,
+                time_ms: None,
+                verdict: BackupVerdict::Incomplete("no run has finished".to_owned()),
             }]),
+            old_versions: None,
         })
     }
 

@@ -14,9 +14,7 @@ use waymark_node_state::catalog::{RestoreChanges, RestoreTarget};
 use waymark_node_state::command::NodeEntry;
 use waymark_node_state::tiering::{Bundle, RemoteLog};
 use waymark_node_state::{Catalog, Refusal, ShardState};
-use waymark_node_storage::backup::{
-    Backup, BackupError, BundleDefect, OnProgress, ShardManifest, copy_bundles,
-};
+use waymark_node_storage::backup::{Backup, BackupError, OnProgress, ShardManifest, copy_bundles};
 use waymark_node_storage::bundles::BundleStore;
 use waymark_node_storage::digest::Digest;
 use waymark_node_storage::disk::Disk;
@@ -85,8 +83,6 @@ pub struct RestorePlan {
     pub changes: RestoreChanges,
     /// The bundles that the new cluster keeps, with their shards.
     pub bundles: Vec<(ShardId, TopicPartition, Bundle)>,
-    /// The bundles whose loss the operator has accepted. The new cluster gets what is left of them.
-    pub accepted_defects: Vec<BundleDefect>,
     /// The backup's cluster.
     original: ClusterId,
     node: NodeId,
@@ -138,7 +134,6 @@ impl RestorePlan {
             catalog,
             changes,
             bundles,
-            accepted_defects: Vec::new(),
             original: backup.cluster,
             node,
             nodes,
@@ -181,23 +176,16 @@ impl RestorePlan {
         store: Option<&BundleStore>,
         progress: OnProgress<'_>,
     ) -> Result<(), RestoreError> {
-        let bundles = self.own_bundles();
+        let mut bundles = self.own_bundles();
         if bundles.is_empty() {
             return Ok(());
         }
         let store = store.ok_or(RestoreError::NoBucket)?;
         let ids = (self.original, self.cluster);
-        match Box::pin(copy_bundles(store, ids, &bundles, progress)).await {
-            Err(BackupError::DamagedBundles(mut found)) => {
-                found.retain(|new| !self.accepted_defects.iter().any(|old| old.has_bundle_of(new)));
-                if found.is_empty() {
-                    Ok(())
-                } else {
-                    Err(BackupError::DamagedBundles(found).into())
-                }
-            }
-            copied => Ok(copied?),
+        for (manifest, _) in &self.shards {
+            bundles = Box::pin(manifest.copy_bundles_with_gaps(store, ids, bundles)).await?;
         }
+        Ok(Box::pin(copy_bundles(store, ids, &bundles, progress)).await?)
     }
 
     /// Checks that a disk is empty, and keeps `reserve` bytes free after the restore.

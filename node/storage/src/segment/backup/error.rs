@@ -48,8 +48,9 @@ pub enum BackupError {
     DamagedIndex(&'static str),
     /// Segments are damaged or missing; a sentence for each.
     #[error(
-        "{} of the backup's files cannot be used. Take them from another copy of the backup, or delete them and \
-         back up again:\n  {}",
+        "{} of the backup's files cannot be used. Take them from another copy of the backup, or restore all else \
+         with --accept-loss. Only if the cluster still has all that you need, delete them and back up again, which \
+         replaces the backup:\n  {}",
         .0.len(),
         .0[..NAMED.min(.0.len())].join("\n  ")
     )]
@@ -165,4 +166,13 @@ pub enum BackupError {
         first_defects(.0)
     )]
     DamagedBundles(Vec<BundleDefect>),
+    /// Objects of bundles are damaged or missing, and the previous backup has records of them.
+    #[error(
+        "{} bundles of offloaded records cannot be read, and this backup may have the last copy of their records, so \
+         it stays as it is. Bring the objects back, or restore it to read those records. Meanwhile, back up under a \
+         new name, with --accept-loss:\n  {}",
+        .0.len(),
+        first_defects(.0)
+    )]
+    LastCopy(Vec<BundleDefect>),
 }

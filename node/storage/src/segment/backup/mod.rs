@@ -11,6 +11,7 @@
 //! files as objects.
 
 mod error;
+mod gaps;
 mod in_bucket;
 mod index;
 mod restore;
@@ -20,8 +21,8 @@ mod verified;
 
 pub use error::BackupError;
 pub use in_bucket::{
-    BackupListing, BackupLock, BucketBackup, BucketDisk, BundleCheck, BundleDefect, HeldBundles,
-    OpenBackup, copy_bundles, held_bundles, list_in_bucket,
+    BackupInspection, BackupListing, BackupLock, BackupVerdict, BucketBackup, BucketDisk,
+    BundleCheck, BundleDefect, HeldBundles, OpenBackup, copy_bundles, held_bundles, list_in_bucket,
 };
 pub use index::Backup;
 pub use shard::ShardManifest;

@@ -6,12 +6,13 @@ use std::io::{self, ErrorKind};
 use bytes::Bytes;
 use waymark_node_base::mutants;
 use waymark_node_state::ShardState;
+use waymark_proto::ids::ReplicaKey;
 
 use super::verified::{CHUNK, VerifiedPrefix, next_chunk};
 use super::{Backup, BackupError, OnProgress, ShardManifest};
 use crate::disk::{Disk, OpenMode};
 use crate::segment::key::SegmentKey;
-use crate::segment::manifest::{self, ManifestRows};
+use crate::segment::manifest::{self, Files, ManifestRows};
 use crate::segment::replica::{ReplicaStore, io_error};
 use crate::shard_store::{Cut, MissingRange};
 
@@ -80,22 +81,44 @@ impl ShardManifest {
     ) -> Result<(), BackupError> {
         let mut files = self.files.clone();
         files.retain(|at, _| state.partition(*at).is_some());
-        let rows = state.into_rows().flatten().filter_map(|row| Some((row.key, row.value?)));
-        let mut rows: ManifestRows = rows.collect();
-        rows.sort_unstable();
-        let cut = Cut { applied: self.applied(), membership, rows: Vec::new() };
-        let encoded = manifest::encode(replica.key, &cut, rows, &files);
+        let encoded = self.encode_with(replica.key, state, membership, &files);
         for range in replica.missing(&encoded).await? {
             let path = self.path(range.segment());
-            let file = backup.open(&path, OpenMode::Read).await.map_err(io_error(&path))?;
-            for from_byte in (range.from_byte..range.to_byte).step_by(CHUNK) {
-                let data = file.read_at(from_byte, next_chunk(from_byte, range.to_byte)).await;
-                let data = data.map_err(io_error(&path))?;
-                progress(data.len() as u64);
-                replica.write_pulled(&MissingRange { from_byte, ..range.clone() }, data).await?;
+            let gap = self.gaps.segment_ends.get(&range.segment());
+            let saved_to = range.to_byte - gap.map_or(0, |frames| frames.len() as u64);
+            if range.from_byte < saved_to {
+                let file = backup.open(&path, OpenMode::Read).await.map_err(io_error(&path))?;
+                for from_byte in (range.from_byte..saved_to).step_by(CHUNK) {
+                    let data = file.read_at(from_byte, next_chunk(from_byte, saved_to)).await;
+                    let data = data.map_err(io_error(&path))?;
+                    progress(data.len() as u64);
+                    replica
+                        .write_pulled(&MissingRange { from_byte, ..range.clone() }, data)
+                        .await?;
+                }
+            }
+            if let Some(frames) = gap {
+                replica
+                    .write_pulled(&MissingRange { from_byte: saved_to, ..range }, frames.clone())
+                    .await?;
             }
         }
         replica.install(encoded).await?;
         Ok(())
+    }
+
+    /// Encodes a checkpoint at this one's entry, with other content.
+    pub(super) fn encode_with(
+        &self,
+        replica: ReplicaKey,
+        state: ShardState,
+        membership: Bytes,
+        files: &Files,
+    ) -> Bytes {
+        let rows = state.into_rows().flatten().filter_map(|row| Some((row.key, row.value?)));
+        let mut rows: ManifestRows = rows.collect();
+        rows.sort_unstable();
+        let cut = Cut { applied: self.applied(), membership, rows: Vec::new() };
+        manifest::encode(replica, &cut, rows, files)
     }
 }

@@ -7,6 +7,7 @@ use waymark_node_state::tiering::Bundle;
 use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
 
 use super::BackupError;
+use super::gaps::ShardGaps;
 use crate::raft_record::LogId;
 use crate::segment::key::SegmentKey;
 use crate::segment::manifest::{self, FileExtent, Files};
@@ -23,6 +24,8 @@ pub struct ShardManifest {
     pub(super) files: Files,
     /// A recovery may drop committed batches, after which the same segment gets other bytes.
     pub(super) recoveries: u64,
+    /// What stands in for lost records, once a restore has accepted their loss.
+    pub(super) gaps: ShardGaps,
 }
 
 fn newer(why: impl std::error::Error) -> BackupError {
@@ -37,7 +40,12 @@ impl ShardManifest {
     pub fn decode(encoded: Bytes, recoveries: u64) -> Result<Self, BackupError> {
         let mut decoded = manifest::decode(encoded).map_err(newer)?;
         decoded.files.values_mut().for_each(|extents| extents.retain(|it| !it.unfinished));
-        Ok(Self { checkpoint: decoded.checkpoint, files: decoded.files, recoveries })
+        Ok(Self {
+            checkpoint: decoded.checkpoint,
+            files: decoded.files,
+            recoveries,
+            gaps: ShardGaps::default(),
+        })
     }
 
     /// Returns the shard.

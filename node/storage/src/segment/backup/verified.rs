@@ -34,8 +34,20 @@ impl VerifiedPrefix {
         to: u64,
         progress: OnProgress<'_>,
     ) -> io::Result<Option<Flaw>> {
+        self.extend_in_reads_of(CHUNK, file, key, to, progress).await
+    }
+
+    /// Like [`Self::extend`], with reads of so many bytes, or of one frame if that is more.
+    pub(super) async fn extend_in_reads_of(
+        &mut self,
+        read_bytes: usize,
+        file: &Arc<dyn DiskFile>,
+        key: SegmentKey,
+        to: u64,
+        progress: OnProgress<'_>,
+    ) -> io::Result<Option<Flaw>> {
         let run = FrameRun { from: self.bytes, first: Some(self.next), ..FrameRun::whole(key, to) };
-        let mut frames = FrameReader::new(Arc::clone(file), run, CHUNK);
+        let mut frames = FrameReader::new(Arc::clone(file), run, read_bytes);
         loop {
             let frame = match frames.step().await? {
                 FrameStep::Frame(frame) => frame,

@@ -85,7 +85,7 @@ impl ChunkList {
         &self.chunks[self.chunks.partition_point(|chunk| chunk.next_offset <= offset)..]
     }
 
-    pub(super) fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut stored = StoredChunkList::default();
         let uploads = self.chunks.chunk_by(|one, next| one.upload == next.upload);
         for (upload, chunks) in (0..).zip(uploads) {

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 use waymark_node_base::metrics::Counter;
 
-use crate::bucket::{Bucket, BucketError, BucketErrorKind, ListedObject};
+use crate::bucket::{Bucket, BucketError, BucketErrorKind, ListedObject, OldVersion};
 
 /// Counters of a node's use of its bucket.
 #[derive(Debug, Default)]
@@ -112,6 +112,10 @@ impl Bucket for TimedBucket {
 
     async fn copy(&self, from: &str, to: &str) -> Result<(), BucketError> {
         self.counted(self.bucket.copy(from, to)).await
+    }
+
+    async fn old_versions(&self, folder: &str) -> Result<Vec<OldVersion>, BucketError> {
+        self.counted(self.bucket.old_versions(folder)).await
     }
 }
 

@@ -24,6 +24,8 @@ pub(super) enum LinkFault {
     LostAnswer,
     /// It waits for [`FaultyLink::resume`].
     Stall,
+    /// Whatever the request's number, the first part of each upload is in an archive.
+    Archive,
 }
 
 struct LinkState {
@@ -85,6 +87,7 @@ impl FaultyLink {
         Box::pin(async move {
             match link.fault {
                 (LinkFault::Cut, at) if number > at => {}
+                (LinkFault::Archive, _) => return request.await,
                 (_, at) if number != at => return request.await,
                 (LinkFault::Cut, _) => *link.undelivered.lock() = Some(request.map(drop).boxed()),
                 (LinkFault::LostAnswer, _) => drop(request.await),
@@ -112,6 +115,9 @@ impl Bucket for FaultyLink {
     }
 
     async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, BucketError> {
+        if self.0.fault.0 == LinkFault::Archive && name.ends_with("/part-0") {
+            return Err(BucketError::new(BucketErrorKind::Archived, "the object is archived"));
+        }
         let name = name.to_owned();
         self.send(|bucket| async move { bucket.get(&name, range).await }).await
     }

@@ -2,6 +2,7 @@
 
 mod fixture;
 mod link;
+mod verdicts;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -257,7 +258,7 @@ fn a_lost_object_stops_no_backup_that_accepts_it_and_no_copy_of_the_others() {
         let copied = copy_bundles(&store, (CLUSTER, new), &bundles, &drop).await;
         let accepted = &lock.accepted_defects()[0];
         assert!(
-            matches!(copied, Err(BackupError::DamagedBundles(found)) if found[0].has_bundle_of(accepted))
+            matches!(copied, Err(BackupError::DamagedBundles(found)) if found[0].lost == accepted.lost)
         );
         assert_eq!(objects(&bucket, &format!("{new}/")).len(), 2, "the other part, and the list");
     });

@@ -53,6 +53,8 @@ struct KnownObjects {
     files: BTreeMap<String, BTreeSet<StoredRange>>,
     /// The names of what unfinished puts have left.
     strays: Vec<String>,
+    /// The names of the objects that have another size than their ranges.
+    resized: BTreeSet<String>,
 }
 
 /// The segments of a backup in the bucket. A clone is the same disk. It has only the operations
@@ -86,6 +88,9 @@ impl BucketDisk {
             match parts.and_then(|(file, last)| Some((file, StoredRange::parse(last)?))) {
                 Some((file, range)) => {
                     known.files.entry(file.to_owned()).or_default().insert(range);
+                    if object.bytes != range.end - range.start {
+                        known.resized.insert(object.name);
+                    }
                 }
                 None if object.name == lock || folder.index_number(&object.name).is_some() => {}
                 None => known.strays.push(object.name),
@@ -108,6 +113,14 @@ impl BucketDisk {
         let known = self.known.lock();
         let all = known.files.get(path).into_iter().flatten().copied();
         all.filter(|range| is_chosen(*range)).collect()
+    }
+
+    /// Returns the length of a file, which ends at its first gap or object of a wrong size.
+    pub(super) fn length(&self, path: &str) -> u64 {
+        let known = self.known.lock();
+        let ranges = known.files.get(path).into_iter().flatten();
+        let sound = ranges.filter(|range| !known.resized.contains(&self.object(path, **range)));
+        sound.fold(0, |end, range| if range.holds(end) { range.end } else { end })
     }
 
     /// Reads and verifies an object.
@@ -136,6 +149,7 @@ impl BucketDisk {
         let range = StoredRange { start, end, checksum };
         let name = self.object(path, range);
         with_retries(|| self.bucket.put(&name, data.clone())).await?;
+        self.known.lock().resized.remove(&name);
         self.known.lock().files.entry(path.to_owned()).or_default().insert(range);
         self.remove_within(path, range).await
     }
@@ -162,7 +176,7 @@ impl BucketDisk {
         for (path, ranges) in files {
             for outer in ranges {
                 match self.remove_within(&path, outer).await {
-                    Err(error) if error.is_damage() => {}
+                    Err(error) if error.is_unreadable_object() => {}
                     outcome => outcome?,
                 }
             }

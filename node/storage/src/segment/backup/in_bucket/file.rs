@@ -33,7 +33,11 @@ pub(super) struct BucketFile {
 
 /// Lets callers tell a damaged object from a failing store.
 fn as_io(error: BucketError) -> io::Error {
-    let kind = if error.is_damage() { ErrorKind::InvalidData } else { ErrorKind::HostUnreachable };
+    let kind = if error.is_unreadable_object() {
+        ErrorKind::InvalidData
+    } else {
+        ErrorKind::HostUnreachable
+    };
     io::Error::new(kind, error)
 }
 
@@ -68,7 +72,7 @@ impl BucketFile {
                     buffers.cached.push_front((range, data.clone()));
                     return Ok(rest(range, &data));
                 }
-                Err(error) if error.is_damage() => outcome = Err(error),
+                Err(error) if error.is_unreadable_object() => outcome = Err(error),
                 Err(error) => return Err(error),
             }
         }
@@ -115,7 +119,7 @@ impl BucketFile {
         let start = self.merged_start(at, end);
         let mut data = match self.read(buffers, start, in_memory(at - start)).await {
             // The new bytes stand alone then, and a check of the backup names the damage.
-            Err(error) if error.is_damage() => BytesMut::new(),
+            Err(error) if error.is_unreadable_object() => BytesMut::new(),
             older => older?,
         };
         let start = at - data.len() as u64;
@@ -137,11 +141,9 @@ impl BucketFile {
 
 #[async_trait]
 impl DiskFile for BucketFile {
-    /// A file ends at its first gap.
     async fn len(&self) -> io::Result<u64> {
         self.sync().await?;
-        let ranges = self.disk.ranges(&self.path, |_| true).into_iter();
-        Ok(ranges.fold(0, |end, range| if range.holds(end) { range.end } else { end }))
+        Ok(self.disk.length(&self.path))
     }
 
     async fn read_at(&self, offset: u64, len: usize) -> io::Result<Bytes> {

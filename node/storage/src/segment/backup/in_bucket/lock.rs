@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
+use waymark_node_base::mutants;
 
 use super::disk::delete_all;
 use super::folder::{BackupFolder, encode_lock};
@@ -53,8 +54,8 @@ impl BackupLock {
         &self.backup.folder
     }
 
-    /// Lets the run finish although objects of bundles are missing. It does not by itself, because
-    /// the backup that it replaces may have the only copy of their records.
+    /// Lets the run finish although objects of bundles cannot be read, unless the backup that it
+    /// replaces has a copy of their records.
     pub fn accept_loss(&mut self) {
         self.accepts_loss = true;
     }
@@ -109,11 +110,7 @@ impl BackupLock {
         }
         disk.keep_only(&wanted).await?;
         let updated = previous.copy_all(&disk, sources, time_ms, progress).await?;
-        let checked = updated.check_bundles(&self.backup.store, BundleCheck::Sizes, &drop).await;
-        match checked {
-            Err(BackupError::DamagedBundles(found)) if self.accepts_loss => self.accepted = found,
-            checked => checked?,
-        }
+        Box::pin(self.check_replacement(&previous, &updated)).await?;
         self.check_own().await?;
         if !self.save(number + 1, &updated).await? {
             return Err(self.taken_over());
@@ -122,6 +119,30 @@ impl BackupLock {
         disk.keep_only(&updated.paths()).await?;
         disk.remove_superseded().await?;
         Ok(updated)
+    }
+
+    /// No copy goes before its replacement was read: the new bundles take the place of the previous
+    /// backup's segments, and of the bundles that compaction has rewritten.
+    async fn check_replacement(
+        &mut self,
+        previous: &Backup,
+        updated: &Backup,
+    ) -> Result<(), BackupError> {
+        let store = &self.backup.store;
+        let check = match mutants::planted!("backup-replaces-unread") {
+            true => BundleCheck::Sizes,
+            false => BundleCheck::NewSince(previous),
+        };
+        let found = match updated.check_bundles(store, check, &drop).await {
+            Err(BackupError::DamagedBundles(found)) => found,
+            checked => return checked,
+        };
+        previous.check_replaceable(store, &found).await?;
+        if !self.accepts_loss {
+            return Err(BackupError::DamagedBundles(found));
+        }
+        self.accepted = found;
+        Ok(())
     }
 
     /// Takes the lock and removes the backup, whatever its index holds.

@@ -14,13 +14,17 @@
 //! | `lock` | every change of a backup, in a safe order |
 //! | `disk`, `file` | segments as files that consist of objects |
 //! | `offloaded` | checking the objects of bundles, and copying them for a restore |
+//! | `replacement` | whether a run would delete the last copy of records |
+//! | `inspection` | whether a backup has all its objects |
 
 mod disk;
 mod file;
 mod folder;
+mod inspection;
 mod listing;
 mod lock;
 mod offloaded;
+mod replacement;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +33,7 @@ use waymark_proto::ids::ClusterId;
 
 pub use self::disk::BucketDisk;
 use self::folder::BackupFolder;
+pub use self::inspection::{BackupInspection, BackupVerdict};
 pub use self::listing::{BackupListing, HeldBundles, held_bundles, list_in_bucket};
 pub use self::lock::BackupLock;
 pub use self::offloaded::{BundleCheck, BundleDefect, copy_bundles};
@@ -70,6 +75,13 @@ impl BucketBackup {
         Self::check_name(name)?;
         let bucket = Arc::clone(store.bucket());
         Ok(Self { store, folder: BackupFolder { bucket, cluster, name: name.to_owned() } })
+    }
+
+    /// Names a backup that a listing has found. Makes no request.
+    #[must_use]
+    pub fn listed(store: BundleStore, cluster: ClusterId, listing: &BackupListing) -> Self {
+        let bucket = Arc::clone(store.bucket());
+        Self { store, folder: BackupFolder { bucket, cluster, name: listing.name.clone() } }
     }
 
     /// Checks the name of a backup.
@@ -120,7 +132,7 @@ impl BucketBackup {
 }
 
 /// Repeats a request while the store is unavailable. A late effect of it must do no harm.
-async fn with_retries<T, F>(request: impl Fn() -> F) -> Result<T, BucketError>
+pub(super) async fn with_retries<T, F>(request: impl Fn() -> F) -> Result<T, BucketError>
 where
     F: Future<Output = Result<T, BucketError>>,
 {
