@@ -129,6 +129,6 @@ fn a_restore_names_the_holder_of_a_role_that_returns() {
     machines.run("waymark role add payments ann; waymark cluster backup monday");
     machines.run("waymark role remove payments ann");
     let restore = "waymark cluster restore monday --dry-run --config node-1.toml";
-    machines.expect(restore, 0, "role payments, held by ann");
-    assert_eq!(machines.json(restore)["roles"], json!({ "payments": ["ann"] }));
+    machines.expect(restore, 0, "Role:payments, held by User:ann");
+    assert_eq!(machines.json(restore)["roles"], json!({ "Role:payments": ["User:ann"] }));
 }

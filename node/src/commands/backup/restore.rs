@@ -240,7 +240,7 @@ fn access_lines(access: &AccessState) -> Vec<String> {
         }
     });
     let roles = access.roles.users().into_iter();
-    let roles = roles.map(|(role, holders)| format!("role {role}, held by {}", holders.join(", ")));
+    let roles = roles.map(|(role, holders)| format!("{role}, held by {}", holders.join(", ")));
     let acls = access.acls.iter().map(|acl| format!("ACL: {acl}"));
     let mut lines: Vec<String> =
         users.chain(roles).chain(acls).map(|line| format!("  {}", printable(line))).collect();

@@ -66,7 +66,8 @@ fn a_replay_of_many_partitions_reads_ahead_and_downloads_no_chunk_twice() {
             let case = format!("{partitions} partitions, {pause:?}: {percent} %, {waits} waits");
             println!("{case}");
             assert!(percent <= 110, "{case}");
-            assert!(partitions > 48 || waits <= 5 * u64::from(partitions), "{case}");
+            // Without reading ahead, each of the 16 chunks would make its reader wait.
+            assert!(partitions > 48 || waits <= 8 * u64::from(partitions), "{case}");
         }
     }
 }

@@ -50,6 +50,7 @@ impl SeaweedServer {
         curl.args(["--silent", "--fail", "--noproxy", "*", "--request", method]);
         curl.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", &format!("{KEY}:{SECRET}")]);
         if !body.is_empty() {
+            curl.args(["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]);
             curl.args(["--header", "content-type: application/xml", "--data-binary", body]);
         }
         let ran = curl.arg(format!("http://{}/waymark{path}", self.address())).output().unwrap();

@@ -178,7 +178,7 @@ fn a_sweep_during_a_run_leaves_the_bundles_of_its_checkpoints() {
     };
     simulated(swept_meanwhile()).unwrap();
     let _planted = mutants::plant("sweep-ignores-lock");
-    assert!(matches!(simulated(swept_meanwhile()), Err(BackupError::DamagedBundles(_))));
+    assert!(matches!(simulated(swept_meanwhile()), Err(BackupError::LastCopy(_))));
 }
 
 #[test]
