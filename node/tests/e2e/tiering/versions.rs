@@ -2,9 +2,20 @@
 
 use super::s3_server::{SeaweedServer, URL};
 use super::{await_offload, create_tiered_topic};
+use crate::cluster::{Cluster, eventually};
+use crate::commands::waymark;
 
 const VERSIONING: &str =
     "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+
+/// A server that has just started may be too slow for the first checks.
+async fn until_usable(cluster: &Cluster, is_expected: fn(&str) -> bool) {
+    eventually("the bucket's check says what is expected", async || {
+        let checked = String::from_utf8(waymark(cluster, "cluster bucket", "").stdout).unwrap();
+        if checked.starts_with("usable") && is_expected(&checked) { Ok(()) } else { Err(checked) }
+    })
+    .await;
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "installs an S3 server; runs in .ci/run"]
@@ -12,11 +23,9 @@ async fn an_erasure_names_the_versions_that_a_bucket_keeps_until_they_are_delete
     let Some(server) = SeaweedServer::start().await else { return };
     let cluster = server.cluster().await;
     create_tiered_topic(&cluster).await;
-    let checked = cluster.run("cluster bucket");
-    assert!(!checked.contains("old versions"), "{checked}");
+    until_usable(&cluster, |checked| !checked.contains("old versions")).await;
     server.request("PUT", "?versioning=", VERSIONING).unwrap();
-    let checked = cluster.run("cluster bucket");
-    assert!(checked.contains("note: the bucket keeps old versions"), "{checked}");
+    until_usable(&cluster, |checked| checked.contains("note: the bucket keeps old versions")).await;
 
     cluster.run("topic create people -p 1 -c remote.storage.enable=true -c cleanup.policy=compact");
     cluster.run_with("produce people -z none --key-separator :", "ann:secret\nbob:1\n");
