@@ -114,8 +114,8 @@ impl Admin {
     /// that producers write meanwhile may stay.
     ///
     /// # Errors
-    /// When the topic does not exist or is not compacted. Running out of time is no error: check
-    /// [`Erasure::is_confirmed`].
+    /// When the topic does not exist or is not compacted. Running out of time is no error, nor is a
+    /// failure after the first tombstone: check [`Erasure::is_confirmed`].
     pub async fn erase_key(
         &self,
         topic: &str,
@@ -138,7 +138,14 @@ impl Admin {
         let mut pause = FIRST_PAUSE;
         loop {
             let round = Instant::now();
-            eraser.round().await?;
+            match eraser.round().await {
+                // The caller must learn that the key is deleted, although it is not erased.
+                Err(error) if !eraser.erasure.tombstones.is_empty() => {
+                    eraser.erasure.pending.push(error.to_string());
+                    return Ok(eraser.erasure);
+                }
+                outcome => outcome?,
+            }
             let left = within.saturating_sub(began.elapsed());
             if eraser.erasure.is_confirmed() || left.is_zero() {
                 return Ok(eraser.erasure);
