@@ -13,7 +13,7 @@ use crate::admin::Admin;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
-pub struct RepairArguments {
+pub(super) struct RepairArguments {
     /// The topic that `cluster health` names
     topic: String,
     /// Give up the records that the bucket no longer has. Without this, the command only lists them
@@ -99,10 +99,10 @@ fn repair_text(output: &RepairOutput) -> String {
     }
     let verdict = match output.repaired {
         true => {
-            "The bundles were written again. Readers skip the lost offsets, and all other records keep theirs. Take a new backup."
+            "The bundles were written again. Readers skip the lost offsets, and all other records keep theirs. An older backup may have the lost records, so take the next one under a new name."
         }
         false => {
-            "Nothing has changed. If no copy of the objects exists, repeat the command with --accept-loss. It keeps all other records."
+            "Nothing has changed. A backup from before these records left the disks still has them. If no copy of the objects exists, repeat the command with --accept-loss. It keeps all other records."
         }
     };
     lines.push(verdict.to_owned());

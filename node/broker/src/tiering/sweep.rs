@@ -58,7 +58,9 @@ pub(crate) enum SweepError {
     Claim(#[from] ClaimError),
     #[error(transparent)]
     Backup(#[from] BackupError),
-    #[error("backup {0} cannot be read: {1}. Put the object back, or take that backup again")]
+    #[error(
+        "backup {0} cannot be read: {1}. Put the object back, or take a new backup and then delete this one"
+    )]
     Unreadable(String, BucketError),
 }
 

@@ -159,9 +159,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::AlterWithRole(entry) => shard_commands::alter_partitions(&entry, settings_with_role),
         Kind::OpenTiered(entry) => shard_commands::open_with(entry, tiered_settings),
         Kind::AlterTiered(entry) => shard_commands::alter_partitions(&entry, tiered_settings),
-        Kind::Tiering(entry) | Kind::BundleRepair(entry) => {
-            tiering::entry(entry).map(Command::Tiering)
-        }
+        Kind::Tiering(entry) | Kind::BundleRepair(entry) => tiering::command(entry),
         Kind::Import(entry) => mirror::import(entry),
         Kind::ConfirmVerified(entry) => mirror::confirm_verified(&entry),
         Kind::ImportOffsets(entry) => mirror::import_offsets(entry),

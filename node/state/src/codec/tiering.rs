@@ -10,7 +10,7 @@ use waymark_proto::stored::{
 
 use super::DecodeError;
 use super::values::{topic_bytes, topic_partition};
-use crate::command::CatalogCommand;
+use crate::command::{CatalogCommand, Command};
 use crate::tiering::{BucketClaim, Bundle, TieringEntry, TieringStep, UploadId};
 
 pub(crate) fn stored_bundle(bundle: &Bundle) -> StoredBundle {
@@ -68,7 +68,10 @@ pub(super) fn to_stored(TieringEntry { at, step }: &TieringEntry) -> Kind {
     // An older program stops at an unknown kind, but would skip an unknown step.
     let kind = match step {
         TieringStep::MarkDamage { .. } | TieringStep::RepairBundle { .. } => Kind::BundleRepair,
-        _ => Kind::Tiering,
+        TieringStep::SealSegment { .. }
+        | TieringStep::Offload { .. }
+        | TieringStep::ReplaceBundles { .. }
+        | TieringStep::Fence => Kind::Tiering,
     };
     let step = match *step {
         TieringStep::SealSegment { below } => {
@@ -95,7 +98,7 @@ pub(super) fn to_stored(TieringEntry { at, step }: &TieringEntry) -> Kind {
     kind(stored::TieringEntry { topic_id, partition, step: Some(step) })
 }
 
-pub(super) fn entry(stored: stored::TieringEntry) -> Result<TieringEntry, DecodeError> {
+pub(super) fn command(stored: stored::TieringEntry) -> Result<Command, DecodeError> {
     let step = match stored.step.ok_or(DecodeError::Missing("step"))? {
         Step::SealSegment(seal) => TieringStep::SealSegment { below: seal.below_offset },
         Step::Offload(offload) => {
@@ -117,5 +120,6 @@ pub(super) fn entry(stored: stored::TieringEntry) -> Result<TieringEntry, Decode
             adds_marker: repair.adds_marker,
         },
     };
-    Ok(TieringEntry { at: topic_partition(&stored.topic_id, stored.partition)?, step })
+    let at = topic_partition(&stored.topic_id, stored.partition)?;
+    Ok(Command::Tiering(TieringEntry { at, step }))
 }

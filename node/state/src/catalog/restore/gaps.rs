@@ -24,8 +24,10 @@ impl ShardState {
     /// Puts a bundle with gaps in the place of the one that has the same offsets.
     pub fn replace_damaged_bundle(&mut self, at: TopicPartition, new: Bundle) {
         let remote = self.partitions.by_id.get_mut(&at).and_then(|own| own.remote.as_mut());
-        let mut bundles = remote.into_iter().flat_map(|remote| &mut remote.bundles);
-        if let Some(old) = bundles.find(|old| old.base_offset == new.base_offset) {
+        let Some(remote) = remote else { return };
+        if let Some(old) = remote.bundles.iter_mut().find(|old| old.base_offset == new.base_offset)
+        {
+            remote.damaged.remove(old.offsets());
             *old = new;
         }
     }
@@ -79,7 +81,7 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
-    use waymark_proto::batch::ReceivedBatch;
+    use waymark_proto::batch::header::ReceivedBatch;
 
     use super::*;
     use crate::topic_config::TopicConfig;
