@@ -7,6 +7,7 @@ use std::path::Path;
 use tokio::time::sleep;
 
 use crate::cluster::{Cluster, POLL_INTERVAL, assert_replicas_identical, eventually};
+use crate::commands::waymark;
 use crate::delivery_log::Ledger;
 
 /// Settings that write segments quickly and scrub them immediately. Without references, a flipped
@@ -57,4 +58,17 @@ async fn segments_and_a_checkpoint_that_rot_are_repaired_while_records_flow() {
     ledger.judge(&client, RECORDS).await;
     wait_until_repaired(&cluster, 3, 1).await;
     assert_replicas_identical(&client).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_are_not_called_identical_while_one_of_them_is_silent() {
+    let (mut cluster, _client) = Cluster::start("").await.with_topic(1).await;
+    cluster.stop(3).await;
+    eventually("the comparison names the silent replica", async || {
+        let ran = waymark(&cluster, "cluster verify --timeout 3s", "");
+        let said = String::from_utf8_lossy(&ran.stdout);
+        assert!(!ran.status.success() && !said.contains("are identical"), "{ran:?}");
+        if said.contains("3:no answer") { Ok(()) } else { Err(ran) }
+    })
+    .await;
 }
