@@ -61,11 +61,13 @@ impl Broker {
     }
 }
 
-/// Returns a group's lag in records and in seconds, or NaN while a partition's is unknown.
+/// Returns a group's lag in records and in seconds, or NaN if it has no partition, or one's is
+/// unknown.
 fn lag_of(group: &GroupLag) -> [f32; 2] {
     let known = group.partitions.iter().try_fold((0_i64, 0), |(records, behind_ms), it| {
         Some((records.saturating_add(it.records?), it.behind_ms?.max(behind_ms)))
     });
+    let known = known.filter(|_| !group.partitions.is_empty());
     known.map_or([f32::NAN; 2], |(records, behind_ms)| [records as f32, behind_ms as f32 / 1_000.0])
 }
 
@@ -93,8 +95,10 @@ impl BrokerCore {
     fn sample_lags(&self) {
         let (now_ms, mut largest) = (self.env.clock.now_ms(), [0.0_f32; 2]);
         let mut sampled = self.sampled.lock();
+        let mut has_unknown = false;
         self.visit_last_lags(|group| {
             let lag = lag_of(group);
+            has_unknown |= lag[0].is_nan() && !group.partitions.is_empty();
             largest = std::array::from_fn(|at| largest[at].max(lag[at]));
             sampled.groups.add(&group.group, false, now_ms, (LAGS, lag));
             if sampled.groups.has_series(&group.group) && !lag[0].is_nan() {
@@ -105,6 +109,8 @@ impl BrokerCore {
         let SampledMetrics { groups, group_topics, .. } = &mut *sampled;
         groups.end_round(now_ms);
         group_topics.end_round(|group| groups.has_series(group));
+        // A known lag is worth showing, but a zero would speak for all groups.
+        let largest = if has_unknown && largest[0] == 0.0 { [f32::NAN; 2] } else { largest };
         sampled.largest_lags.add(now_ms, LAGS, largest);
     }
 }
