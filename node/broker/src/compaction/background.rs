@@ -89,7 +89,13 @@ async fn check(
 
 fn report(core: &BrokerCore, led: &BTreeMap<TopicPartition, Shard>, failed: &FailedPasses) {
     let issue = |(at, shard): (&TopicPartition, &Shard)| {
-        let unreadable = || shard.read(|state| state.partition(*at)?.compaction?.first_unreadable);
+        let unreadable = || {
+            shard.read(|state| {
+                let view = state.partition(*at)?;
+                // Only the next pass clears it, and none may be due after the batch was deleted.
+                view.compaction?.first_unreadable.filter(|offset| *offset >= view.log_start)
+            })
+        };
         let why = match failed.get(at).and_then(|failed| failed.why.as_ref()) {
             Some(why) => format!("its last pass has failed, and is repeated: {why}"),
             None => format!(

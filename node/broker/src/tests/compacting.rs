@@ -14,9 +14,11 @@ use waymark_proto::batch::header::{HEADER_LEN, seal};
 use waymark_proto::batch::{Compression, PlainRecord, ProducerStamp, decode, encode};
 use waymark_proto::failure::FailureCode;
 
-use super::fixture::{BrokerFixture, NOON, at, batch, from, limits, to};
+use super::fixture::{BrokerFixture, NOON, TOPIC, at, batch, change, from, limits, to};
 use crate::BrokerOptions;
-use crate::admin::{ErasureAdmin as _, KeyErasure, OffsetAdmin as _, OffsetSpec};
+use crate::admin::{
+    ErasureAdmin as _, KeyErasure, NewConfigs, OffsetAdmin as _, OffsetSpec, TopicAdmin as _,
+};
 use crate::logs::RecordLogs as _;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -170,6 +172,14 @@ async fn a_batch_that_does_not_decode_stays_with_all_later_tombstones_and_is_rep
     let issues = fixture.issues();
     assert!(issues.contains("of topic orders: the batch at offset 0 does not decode"), "{issues}");
     assert!(fixture.erase("a").await.1.contains("offset 0 does not decode"));
+
+    let ops = vec![("cleanup.policy".to_owned(), Some("compact,delete".to_owned()))];
+    let configs = NewConfigs { topic: TOPIC, ops, expected_version: None };
+    fixture.broker.alter_configs(configs, change()).await.unwrap();
+    fixture.broker.delete_records(at(0), Some(1), change().deadline).await.unwrap();
+    fixture.pass_at(3).await;
+    assert_eq!(fixture.issues(), "", "the advice cures");
+    assert!(fixture.offsets_from(0, 1).await.contains(&3));
 }
 
 #[tokio::test(start_paused = true)]
