@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use futures::FutureExt as _;
 use tokio::time::Instant;
 use waymark_node_state::compaction::RewrittenBatch;
@@ -14,7 +14,7 @@ use waymark_node_state::{Command, Feature, InactiveFeature, Reply};
 use waymark_node_storage::bucket::BucketError;
 use waymark_node_storage::bundles::{BundleSalvage, BundleWriter, PartitionListing, SalvagedBatch};
 use waymark_proto::batch::filler;
-use waymark_proto::batch::header::{ReceivedBatch, TRANSACTIONAL};
+use waymark_proto::batch::header::{ReceivedBatch, TRANSACTIONAL, field};
 
 use super::claim::{self, ClaimError};
 use super::damage::PartitionBundles;
@@ -92,7 +92,7 @@ pub(super) async fn next_bundle(
         |bundle: &Bundle| bundle.next_offset > from && damaged.overlaps(&bundle.offsets());
     let Some(old) = bundles.into_iter().find(is_next) else { return Ok(None) };
     let mut rebuilt = RebuiltBundle::begin(partition, old, mode).ok_or(RepairError::Interrupted)?;
-    rebuilt.add_all(&listing, &check.needed).boxed().await?;
+    rebuilt.add_all(partition, &listing, &check.needed).boxed().await?;
     check_aborted_lists(partition, &rebuilt.lost)?;
     // A folder that was unmounted meanwhile would make every record look lost.
     claim::check(core, store, folder.cluster, false).await?;
@@ -143,6 +143,26 @@ fn check_aborted_lists(
     })
 }
 
+/// Cuts a part off where it leaves the partition's history. After a recovery, an offset may have
+/// held another record, whose leader epoch ends earlier in this log.
+fn of_this_log(
+    partition: &PartitionBundles<'_>,
+    mut batches: Vec<SalvagedBatch>,
+) -> Vec<SalvagedBatch> {
+    let has_diverged = |batch: &SalvagedBatch| {
+        let Some(stored) = batch.stored.as_ref().filter(|_| batch.is_unnamed) else { return false };
+        let epoch = (&stored.batch[field::LEADER_EPOCH]).get_i32();
+        let end = partition.shard.read(|state| state.epoch_end_offset(partition.folder.at, epoch));
+        epoch >= 0 && end.is_none_or(|end| end.end_offset < batch.offsets.end)
+    };
+    if let Some(diverged) = batches.iter().position(has_diverged) {
+        // A filler has no epoch, so it may cover offsets of either log.
+        let last = batches[..diverged].iter().rposition(|batch| batch.stored.is_some());
+        batches.truncate(last.map_or(0, |last| last + 1));
+    }
+    batches
+}
+
 fn is_transactional(stored: &RewrittenBatch) -> bool {
     let batch = ReceivedBatch::split_from(&mut stored.batch.clone(), false);
     batch.is_ok_and(|batch| batch.header.attributes & TRANSACTIONAL != 0)
@@ -175,12 +195,13 @@ impl RebuiltBundle {
 
     async fn add_all(
         &mut self,
+        partition: &PartitionBundles<'_>,
         listing: &PartitionListing,
         named: &BTreeSet<UploadId>,
     ) -> Result<(), BucketError> {
         let mut salvage = BundleSalvage::plan(listing, self.old, named).await?;
         while let Some(batches) = salvage.next_batches().await? {
-            for batch in batches {
+            for batch in of_this_log(partition, batches) {
                 self.add(batch).await?;
             }
         }
@@ -189,10 +210,11 @@ impl RebuiltBundle {
     }
 
     async fn add(&mut self, batch: SalvagedBatch) -> Result<(), BucketError> {
-        let SalvagedBatch { offsets, stored, may_be_uncompacted } = batch;
+        let SalvagedBatch { offsets, stored, is_from_segment, is_unnamed } = batch;
         let new = offsets.start.max(self.found_to)..offsets.end.min(self.old.next_offset);
         // After a pass, the state no longer knows which transactions were aborted.
-        let may_be_aborted = may_be_uncompacted
+        let may_be_aborted = is_unnamed
+            && is_from_segment
             && offsets.start < self.clean_to
             && stored.as_ref().is_some_and(is_transactional);
         if new.is_empty() || may_be_aborted || (stored.is_some() && new != offsets) {

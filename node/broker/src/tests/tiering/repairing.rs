@@ -1,6 +1,8 @@
 //! Tests of damage in the bucket: how it is found, remembered and repaired.
 
 use bytes::Bytes;
+use waymark_node_state::compaction::RewrittenBatch;
+use waymark_proto::batch::header::field;
 use waymark_sim_disk::BucketCondition;
 
 use super::*;
@@ -182,4 +184,28 @@ async fn a_repair_refuses_to_lose_the_list_of_aborted_transactions() {
     tiered.node.broker.delete_records(at(0), Some(4), change().deadline).await.unwrap();
     sleep(3 * SECOND).await;
     assert_eq!((tiered.problems().await, tiered.offsets(4).await), (String::new(), range(4..14)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repair_takes_no_batch_of_an_epoch_that_had_ended_before_its_offset() {
+    let tiered = Tiered::start(&[]).await;
+    tiered.offload_ten().await;
+    let epoch = tiered.node.shard().read(|state| state.partition(at(0)).unwrap().leader_epoch);
+    let tiered = tiered.restart().await;
+    let skip = waymark_node_state::Command::SkipLostValues { skipped: 1_000 };
+    tiered.node.shard().propose(skip, change().deadline).await.unwrap();
+    tiered.lose(&tiered.offload_ten().await);
+
+    let mut lost = timed(10, 1, NOON, None).to_vec();
+    lost[field::BASE_OFFSET].copy_from_slice(&10_i64.to_be_bytes());
+    lost[field::LEADER_EPOCH].copy_from_slice(&epoch.to_be_bytes());
+    let core = &tiered.node.broker.core;
+    let (store, folder) = core.folder_of(at(0)).unwrap();
+    let mut writer = store.begin(folder, core.new_upload(), 10);
+    writer
+        .add_rewritten(&RewrittenBatch { append_time_ms: NOON, batch: lost.into() })
+        .await
+        .unwrap();
+    writer.finish(NOON).await.unwrap();
+    tiered.assert_repair_loses(10..20).await;
 }

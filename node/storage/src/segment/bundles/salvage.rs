@@ -1,6 +1,7 @@
 //! Finds the batches that are left of a damaged bundle. Each frame has its offsets and checksums, so
 //! it outlives the loss of its neighbours, and of the bundle's list.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
@@ -24,8 +25,11 @@ pub struct SalvagedBatch {
     pub offsets: Range<i64>,
     /// `None` for a filler.
     pub stored: Option<RewrittenBatch>,
-    /// Whether it may be from before a pass of compaction that the bundle has had.
-    pub may_be_uncompacted: bool,
+    /// Whether it was offloaded from a segment, and no pass has written it in the bucket.
+    pub is_from_segment: bool,
+    /// Whether nothing proves that it is of this bundle. It may then be from before a pass, or of a
+    /// log that a recovery has lost.
+    pub is_unnamed: bool,
 }
 
 /// Where to look for batches.
@@ -58,7 +62,8 @@ fn intact_frames(mut bytes: Bytes) -> (Vec<SalvagedBatch>, bool) {
                 stored: has_records
                     .then_some(RewrittenBatch { append_time_ms: head.append_time_ms, batch }),
                 // No entry has carried what a pass has written into the bucket.
-                may_be_uncompacted: frame.index > 0,
+                is_from_segment: frame.index > 0,
+                is_unnamed: true,
             });
         } else {
             is_whole = false;
@@ -103,7 +108,7 @@ impl SalvageSource {
             }
         }
         if matches!(self, Self::Listed(_)) || self.object().upload == own {
-            all.iter_mut().for_each(|batch| batch.may_be_uncompacted = false);
+            all.iter_mut().for_each(|batch| batch.is_unnamed = false);
         }
         (all, is_intact)
     }
@@ -127,16 +132,16 @@ impl<'a> BundleSalvage<'a> {
                 let parts = list.chunks.chunk_by(|one, next| one.object() == next.object());
                 parts.map(|chunks| SalvageSource::Listed(chunks.to_vec())).collect()
             }
-            None => salvage.choose(&salvage.first_offsets(named).await?),
+            None => salvage.choose(&salvage.first_heads(named).await?),
         };
         Ok(salvage)
     }
 
-    /// Returns the parts of all other uploads than these, in order, each with its first offset.
-    async fn first_offsets(
+    /// Returns the parts of all other uploads than these, in order, each with its first head.
+    async fn first_heads(
         &self,
         named: &BTreeSet<UploadId>,
-    ) -> Result<Vec<(UploadedObject, i64)>, BucketError> {
+    ) -> Result<Vec<(UploadedObject, Head)>, BucketError> {
         let mut parts: Vec<UploadedObject> = self.listing.sizes.keys().copied().collect();
         parts.retain(|object| object.part.is_some() && !named.contains(&object.upload));
         let heads = stream::iter(parts).map(|part| async move {
@@ -145,32 +150,31 @@ impl<'a> BundleSalvage<'a> {
                 let bytes = self.listing.store.bucket().get(name, Some(0..HEAD as u64)).await?;
                 Head::read(&bytes).map_err(|why| wrong_object(name, why))
             });
-            Ok(Vec::from_iter(head.await?.map(|head| (part, head.base_offset))))
+            Ok(Vec::from_iter(head.await?.map(|head| (part, head))))
         });
         heads.buffered(REQUESTS_AT_ONCE).try_concat().await
     }
 
-    /// Orders the parts that may have offsets of the bundle. Its own upload goes before any other,
-    /// and of two others the smaller one, which has had more passes.
-    fn choose(&self, parts: &[(UploadedObject, i64)]) -> VecDeque<SalvageSource> {
+    /// Orders the parts that may have offsets of the bundle. Its own upload goes before any other.
+    /// Of two others, the later append has replaced the earlier, and the smaller part has had more
+    /// passes.
+    fn choose(&self, parts: &[(UploadedObject, Head)]) -> VecDeque<SalvageSource> {
         let Bundle { base_offset, next_offset, upload: own, .. } = self.bundle;
-        let own_start = parts
-            .iter()
-            .find(|(part, _)| part.upload == own)
-            .map_or(next_offset, |(_, first)| *first);
+        let own_first = parts.iter().find(|(part, _)| part.upload == own);
+        let own_start = own_first.map_or(next_offset, |(_, head)| head.base_offset);
         let mut chosen = Vec::new();
         for parts in parts.chunk_by(|one, next| one.0.upload == next.0.upload) {
             let upload = parts[0].0.upload;
             // After a recovery, the lost offsets have gone to other records.
             let reused_from = self.listing.kept.get(&upload).copied().unwrap_or(i64::MAX);
             let below = if upload == own { next_offset } else { own_start.min(reused_from) };
-            let skipped =
-                parts.partition_point(|(_, first)| *first <= base_offset).saturating_sub(1);
-            let needed =
-                parts[skipped..].iter().filter(|(_, first)| base_offset.max(*first) < below);
-            chosen.extend(
-                needed.map(|(part, first)| (*first, self.listing.sizes.get(part), *part, below)),
-            );
+            let begun = parts.partition_point(|(_, head)| head.base_offset <= base_offset);
+            for (part, head) in &parts[begun.saturating_sub(1)..] {
+                if base_offset.max(head.base_offset) < below {
+                    let rank = (Reverse(head.append_time_ms), self.listing.sizes.get(part));
+                    chosen.push((head.base_offset, rank, *part, below));
+                }
+            }
         }
         chosen.sort_unstable();
         chosen.into_iter().map(|(.., part, below)| SalvageSource::Unlisted(part, below)).collect()
