@@ -97,13 +97,14 @@ fn repair_text(output: &RepairOutput) -> String {
     if output.compacted {
         lines.push("The topic is compacted: a key may lose its newest value, and a deleted or erased key may return.".to_owned());
     }
+    if output.partitions.iter().any(|repair| !repair.lost_offsets.is_empty()) {
+        let warning = "After the repair, groups and queues skip these offsets, and do not count them \
+                       as lost. A backup that still has the records refuses to be replaced.";
+        lines.push(warning.to_owned());
+    }
     let verdict = match output.repaired {
-        true => {
-            "The bundles were written again. Readers skip the lost offsets, and all other records keep theirs. An older backup may have the lost records, so take the next one under a new name."
-        }
-        false => {
-            "Nothing has changed. A backup from before these records left the disks still has them. If no copy of the objects exists, repeat the command with --accept-loss. It keeps all other records."
-        }
+        true => "The bundles were written again, and every remaining record keeps its offset.",
+        false => "Nothing has changed. Unless the objects can be put back, add --accept-loss.",
     };
     lines.push(verdict.to_owned());
     lines.join("\n")

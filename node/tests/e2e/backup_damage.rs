@@ -58,6 +58,11 @@ async fn a_backup_keeps_the_last_copy_of_records_whose_object_is_damaged() {
         machines.expect(&format!("{BACKUP} nightly {option}"), 2, "may have the last copy");
     }
     machines.run(&format!("{BACKUP} other --accept-loss"));
+    machines.expect("waymark cluster verify --offloaded", 4, "DAMAGED");
+    machines.expect(&format!("{BACKUP} first"), 2, "--accept-loss");
+    machines.run("waymark cluster bucket repair orders --accept-loss");
+    machines.expect(&format!("{BACKUP} nightly"), 2, "a repair has given them up");
+    machines.run(&format!("{BACKUP} first; {BACKUP} first"));
 
     machines.replace(1);
     add_bucket(&machines);

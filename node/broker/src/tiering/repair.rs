@@ -250,16 +250,18 @@ impl RebuiltBundle {
     /// Finishes the upload and proposes its entry, unless this is a dry run.
     async fn replace_old(mut self, partition: &PartitionBundles<'_>) -> Result<(), RepairError> {
         let end = self.old.next_offset;
-        let adds_marker = self.ends_log && self.written_to < end;
+        let records_end = Some(self.written_to).filter(|written| self.ends_log && *written < end);
+        let lost =
+            self.lost.first().zip(self.lost.last()).map(|(first, last)| (first.start, last.end));
         self.append_time_ms = self.old.last_append_ms;
-        if adds_marker {
+        if records_end.is_some() {
             self.fill_to(end - 1).await?;
             self.write(marker::without_producer(end - 1), end).await?;
         }
         self.fill_to(end).await?;
         let Some(writer) = self.writer else { return Ok(()) };
         let bundle = writer.finish(self.old.date_ms).await?;
-        let step = TieringStep::RepairBundle { revision: self.revision, bundle, adds_marker };
+        let step = TieringStep::RepairBundle { revision: self.revision, bundle, records_end, lost };
         let at = partition.folder.at;
         let command = Command::Tiering(TieringEntry { at, step });
         let committed = partition.shard.propose(command, Instant::now() + PROPOSAL_TIME).await;

@@ -89,9 +89,11 @@ pub(super) fn to_stored(TieringEntry { at, step }: &TieringEntry) -> Kind {
             let offsets = Some(StoredOffsetRange { base_offset, next_offset });
             Step::MarkDamage(MarkDamage { generation, offsets, is_damaged })
         }
-        TieringStep::RepairBundle { revision, bundle, adds_marker } => {
+        TieringStep::RepairBundle { revision, bundle, records_end, lost } => {
+            let lost = lost
+                .map(|(base_offset, next_offset)| StoredOffsetRange { base_offset, next_offset });
             let bundle = Some(stored_bundle(&bundle));
-            Step::RepairBundle(RepairBundle { revision, bundle, adds_marker })
+            Step::RepairBundle(RepairBundle { revision, bundle, records_end, lost })
         }
     };
     let (topic_id, partition) = (topic_bytes(at.topic), at.partition.0);
@@ -117,7 +119,8 @@ pub(super) fn command(stored: stored::TieringEntry) -> Result<Command, DecodeErr
         Step::RepairBundle(repair) => TieringStep::RepairBundle {
             revision: repair.revision,
             bundle: bundle(repair.bundle)?,
-            adds_marker: repair.adds_marker,
+            records_end: repair.records_end,
+            lost: repair.lost.map(|lost| (lost.base_offset, lost.next_offset)),
         },
     };
     let at = topic_partition(&stored.topic_id, stored.partition)?;

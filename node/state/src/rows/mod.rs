@@ -66,7 +66,7 @@ mod topology;
 mod transactions;
 
 pub use bundle::bundle_of;
-pub use partition::PartitionExtent;
+pub use partition::{PartitionExtent, RememberedDamage, damage_of};
 use waymark_proto::ids::ShardId;
 
 use super::codec::DecodeError;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use rangemap::RangeSet;
 use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::stored::{self, PartitionRow};
@@ -100,26 +101,61 @@ fn to_stored(partition: &Partition) -> PartitionRow {
     }
 }
 
-fn remote_log_row(remote: &RemoteLog) -> stored::RemoteLogRow {
-    let damaged = remote.damaged.iter().map(|offsets| stored::StoredOffsetRange {
+fn stored_ranges(ranges: &RangeSet<i64>) -> Vec<stored::StoredOffsetRange> {
+    let each = ranges.iter().map(|offsets| stored::StoredOffsetRange {
         base_offset: offsets.start,
         next_offset: offsets.end,
     });
+    each.collect()
+}
+
+fn ranges(stored: Vec<stored::StoredOffsetRange>) -> RangeSet<i64> {
+    let each = stored.into_iter().map(|offsets| offsets.base_offset..offsets.next_offset);
+    each.filter(|offsets| !offsets.is_empty()).collect()
+}
+
+fn remote_log_row(remote: &RemoteLog) -> stored::RemoteLogRow {
     stored::RemoteLogRow {
         revision: remote.revision,
         local_start_offset: remote.local_start,
-        damaged: damaged.collect(),
+        damaged: stored_ranges(&remote.damaged),
+        given_up: stored_ranges(&remote.given_up),
     }
 }
 
 fn remote_log(row: stored::RemoteLogRow) -> RemoteLog {
-    let damaged = row.damaged.into_iter().map(|offsets| offsets.base_offset..offsets.next_offset);
     RemoteLog {
         revision: row.revision,
         local_start: row.local_start_offset,
-        damaged: damaged.filter(|offsets| !offsets.is_empty()).collect(),
+        damaged: ranges(row.damaged),
+        given_up: ranges(row.given_up),
         ..RemoteLog::default()
     }
+}
+
+/// What a partition's row says of damage in the bucket.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RememberedDamage {
+    /// The offsets that a leader could not read.
+    pub damaged: RangeSet<i64>,
+    /// Ranges in which repairs have given records up.
+    pub given_up: RangeSet<i64>,
+}
+
+/// Decodes a row if it is a tiered partition's, for those who need nothing else of a state.
+///
+/// # Errors
+/// If a partition's row is malformed.
+pub fn damage_of(
+    key: &[u8],
+    value: &[u8],
+) -> Result<Option<(TopicPartition, RememberedDamage)>, RowError> {
+    let Some(key) = key.strip_prefix(&[PARTITION]) else { return Ok(None) };
+    let at = read_key(FAMILY, key, KeyReader::partition)?;
+    let message: PartitionRow = read(FAMILY, value)?;
+    let remote = message.remote.map(remote_log);
+    Ok(remote
+        .map(|RemoteLog { damaged, given_up, .. }| (at, RememberedDamage { damaged, given_up })))
 }
 
 pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Result<(), RowError> {

@@ -28,7 +28,8 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
             3 => TieringStep::RepairBundle {
                 revision,
                 bundle,
-                adds_marker: compaction_revision == 0,
+                records_end: (compaction_revision == 0).then_some(bundle.base_offset),
+                lost: (compaction_revision < 2).then_some((bundle.base_offset, 3)),
             },
             4 => TieringStep::MarkDamage {
                 generation: bundle.bytes % 32,

@@ -149,8 +149,10 @@ pub enum TieringStep {
         revision: u64,
         /// Those batches, with fillers between them.
         bundle: Bundle,
-        /// Whether a marker stands in for the bundle's last record.
-        adds_marker: bool,
+        /// The offset after its last record, if a marker stands in for those that followed.
+        records_end: Option<i64>,
+        /// The first lost offset, and the one after the last.
+        lost: Option<(i64, i64)>,
     },
 }
 

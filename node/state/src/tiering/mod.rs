@@ -32,6 +32,8 @@ pub struct RemoteLog {
     pub(crate) bundles: VecDeque<Bundle>,
     /// The offsets of the bundles that a leader could not read.
     pub(crate) damaged: RangeSet<i64>,
+    /// Ranges in which repairs have given records up. An earlier backup may have their last copy.
+    pub(crate) given_up: RangeSet<i64>,
     /// The base offsets of the bundles whose rows have changed since the last drain.
     pub(crate) dirty: BTreeSet<i64>,
 }
@@ -81,6 +83,19 @@ impl RemoteLog {
         marked
     }
 
+    fn give_up(&mut self, mut lost: Range<i64>) {
+        if lost.is_empty() {
+            return;
+        }
+        // A range that is too wide only makes a backup more careful.
+        if self.given_up.len() >= MOST_DAMAGED_RANGES
+            && let Some(last) = self.given_up.last()
+        {
+            lost = lost.start.min(last.start)..lost.end.max(last.end);
+        }
+        self.given_up.insert(lost);
+    }
+
     /// Forgets the damage of bundles that leave the log.
     fn forget_damage(&mut self, positions: Range<usize>) {
         for bundle in self.bundles.range(positions).filter(|bundle| !bundle.offsets().is_empty()) {
@@ -101,6 +116,7 @@ impl RemoteLog {
 
     /// Drops the bundles that end at or below a new log start.
     pub(super) fn expire_below(&mut self, log_start: i64) {
+        self.given_up.remove(i64::MIN..log_start.max(0));
         let expired = self.bundles.partition_point(|bundle| bundle.next_offset <= log_start);
         if expired > 0 {
             self.forget_damage(0..expired);
@@ -170,16 +186,18 @@ impl Partition {
         }
     }
 
-    fn follow_repair(&mut self, adds_marker: bool) {
+    fn follow_repair(&mut self, lost_tail: Option<Range<i64>>) {
         // A running pass must not remove a key's value for a newer one that is lost now.
         if let Some(compaction) = &mut self.compaction {
             compaction.revise();
         }
+        let Some(lost_tail) = lost_tail else { return };
         // Reads hide markers only in a partition with transactions.
-        if adds_marker && self.transactions.is_none() {
-            let committed_end = self.next_offset;
-            self.transactions =
-                Some(Box::new(PartitionTransactions { committed_end, ..Default::default() }));
+        let first = PartitionTransactions { committed_end: self.next_offset, ..Default::default() };
+        let transactions = self.transactions.get_or_insert_with(|| Box::new(first));
+        // Otherwise a group that has read all records would keep a lag.
+        if lost_tail.contains(&(transactions.committed_end - 1)) {
+            transactions.committed_end = lost_tail.start.max(0);
         }
     }
 
@@ -224,12 +242,13 @@ impl Partition {
                 }
                 remote.damaged = remote.marked(base_offset..next_offset, is_damaged);
             }
-            TieringStep::RepairBundle { revision, bundle, adds_marker } => {
+            TieringStep::RepairBundle { revision, bundle, records_end, lost } => {
                 remote.check_revision(revision)?;
                 let replaced = remote.covered_by(&bundle).ok_or(Refusal::Outdated)?;
                 remote.forget_damage(replaced.clone());
                 remote.replace(replaced, Bundle { generation: index, ..bundle });
-                self.follow_repair(adds_marker);
+                remote.give_up(lost.map_or(0..0, |(start, end)| start..end));
+                self.follow_repair(records_end.map(|end| end..bundle.next_offset));
             }
         }
         Ok(())

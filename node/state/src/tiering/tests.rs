@@ -338,11 +338,17 @@ fn a_repair_ends_the_damage_of_its_bundle_and_outdates_late_entries() {
     log.mark(generation, 10..20, true);
     let revision = log.remote().revision;
     let compaction_revision = log.compaction_revision();
-    let repair = |bundle| TieringStep::RepairBundle { revision, bundle, adds_marker: false };
+    let repair = |bundle| TieringStep::RepairBundle {
+        revision,
+        bundle,
+        records_end: None,
+        lost: Some((12, 14)),
+    };
     assert_eq!(log.step(repair(bundle(10, 20))), OUTDATED);
     assert_eq!(log.step(repair(bundle(10, 30))), Reply::Done);
     assert_eq!(log.step(repair(bundle(10, 30))), OUTDATED);
     assert_eq!(log.mark(generation, 10..20, true), OUTDATED);
     assert_eq!(log.damaged(), [(0, 10)]);
     assert_ne!(log.compaction_revision(), compaction_revision);
+    assert_eq!(Vec::from_iter(log.remote().given_up.clone().into_iter().flatten()), [12, 13]);
 }

@@ -113,6 +113,11 @@ async fn a_reader_reaches_the_end_of_a_log_whose_last_upload_is_lost() {
     tiered.lose(&uploads[2]);
     tiered.assert_repair_loses(20..30).await;
     assert_eq!(tiered.fetch(from(0, 20)).await.unwrap().next_offset, 30);
+    let lag = tiered
+        .node
+        .shard()
+        .read(|state| Some(state.partition(at(0))?.transactions?.records_from(20)));
+    assert_eq!(lag, Some(0));
 }
 
 #[tokio::test(start_paused = true)]

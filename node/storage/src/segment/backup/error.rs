@@ -161,7 +161,8 @@ pub enum BackupError {
     #[error(
         "{} bundles of offloaded records cannot be read. Check that bucket.url is that of the cluster's nodes, and \
          otherwise bring the objects back from the store's older versions or from a copy. An earlier backup may \
-         still have the records, so replace none. To go on with everything else, add --accept-loss:\n  {}",
+         still have the records, so replace none. `waymark cluster verify --offloaded` makes the damage known \
+         to the cluster. To go on with everything else, add --accept-loss:\n  {}",
         .0.len(),
         first_defects(.0)
     )]

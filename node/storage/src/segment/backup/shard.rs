@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use waymark_node_state::ShardState;
-use waymark_node_state::rows::bundle_of;
+use waymark_node_state::rows::{RememberedDamage, bundle_of, damage_of};
 use waymark_node_state::tiering::Bundle;
 use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
 
@@ -96,6 +96,14 @@ impl ShardManifest {
             manifest::decode_in_place(self.checkpoint.encoded.clone()).map_err(newer)?;
         let bundles = rows.iter().filter_map(|row| bundle_of(&row.key, &row.value).transpose());
         bundles.collect::<Result<_, _>>().map_err(newer)
+    }
+
+    /// Returns what the shard knew of damage in the bucket.
+    pub(super) fn damage(&self) -> Result<Vec<(TopicPartition, RememberedDamage)>, BackupError> {
+        let (_, rows, _) =
+            manifest::decode_in_place(self.checkpoint.encoded.clone()).map_err(newer)?;
+        let damage = rows.iter().filter_map(|row| damage_of(&row.key, &row.value).transpose());
+        damage.collect::<Result<_, _>>().map_err(newer)
     }
 
     /// Checks that the segments have all records, as a backup in a directory needs.

@@ -129,6 +129,7 @@ impl BackupLock {
         updated: &Backup,
     ) -> Result<(), BackupError> {
         let store = &self.backup.store;
+        previous.check_replaceable(store, &updated.given_up_since(previous)?).await?;
         let check = match mutants::planted!("backup-replaces-unread") {
             true => BundleCheck::Sizes,
             false => BundleCheck::NewSince(previous),

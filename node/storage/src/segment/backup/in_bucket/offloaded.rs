@@ -8,6 +8,7 @@ use std::ops::Range;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use waymark_node_base::mutants;
 use waymark_node_state::ShardState;
+use waymark_node_state::rows::RememberedDamage;
 use waymark_node_state::tiering::Bundle;
 use waymark_proto::ids::{ClusterId, TopicPartition};
 
@@ -63,6 +64,8 @@ type ObjectSizes = BTreeMap<UploadedObject, u64>;
 struct OffloadedPartition<'a> {
     store: &'a BundleStore,
     folder: PartitionFolder,
+    /// Every check reads the chunks that the shard knew to be damaged.
+    remembered: Option<&'a RememberedDamage>,
 }
 
 fn by_partition(bundles: &[(TopicPartition, Bundle)]) -> Vec<(TopicPartition, Vec<Bundle>)> {
@@ -98,19 +101,31 @@ impl Backup {
             BundleCheck::NewSince(earlier) => earlier.bundles_by_partition()?,
             _ => BTreeMap::new(),
         };
+        let damage = self.remembered_damage()?;
         let checks = stream::iter(by_partition(&self.bundles()?)).map(|(at, bundles)| {
             let folder = PartitionFolder { cluster: self.cluster, at };
             let read_beyond = match check {
                 BundleCheck::Bytes => Some(&[][..]),
                 _ => earlier.get(&at).map(Vec::as_slice),
             };
-            OffloadedPartition { store, folder }.defects(bundles, read_beyond, progress)
+            OffloadedPartition { store, folder, remembered: damage.get(&at) }.defects(
+                bundles,
+                read_beyond,
+                progress,
+            )
         });
         let mut defects = checks.buffer_unordered(PARTITIONS_AT_ONCE).try_concat().await?;
         if !defects.is_empty() {
             self.name_topics(&mut defects);
         }
         verdict(defects)
+    }
+
+    pub(super) fn remembered_damage(
+        &self,
+    ) -> Result<BTreeMap<TopicPartition, RememberedDamage>, BackupError> {
+        let shards = self.manifests().map(ShardManifest::damage).collect::<Result<Vec<_>, _>>()?;
+        Ok(shards.into_iter().flatten().collect())
     }
 
     /// Has an entry for each partition with segments or bundles.
@@ -149,7 +164,11 @@ pub async fn copy_bundles(
         return Ok(());
     }
     let copies = stream::iter(by_partition(bundles)).map(|(at, bundles)| {
-        let of = |cluster| OffloadedPartition { store, folder: PartitionFolder { cluster, at } };
+        let of = |cluster| OffloadedPartition {
+            store,
+            folder: PartitionFolder { cluster, at },
+            remembered: None,
+        };
         of(from).copy_to(of(to), bundles, progress)
     });
     verdict(copies.buffer_unordered(PARTITIONS_AT_ONCE).try_concat().await?)
@@ -215,7 +234,9 @@ impl OffloadedPartition<'_> {
             None => bundle.next_offset,
         };
         let checks = stream::iter(list.chunks).map(|chunk| async move {
-            match self.check(&bundle, chunk, listed, chunk.base_offset >= read_from).await {
+            let reads = chunk.base_offset >= read_from
+                || self.remembered.is_some_and(|known| known.damaged.overlaps(&chunk.offsets()));
+            match self.check(&bundle, chunk, listed, reads).await {
                 Err(error) if error.is_unreadable_object() => {
                     Ok(vec![(chunk.base_offset..chunk.next_offset, error)])
                 }

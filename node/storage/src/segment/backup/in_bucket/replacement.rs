@@ -19,6 +19,30 @@ impl BundleDefect {
 }
 
 impl Backup {
+    /// Returns the offsets that repairs have given up since an earlier backup. Their bundles are
+    /// sound again, so no check finds them.
+    pub(super) fn given_up_since(&self, earlier: &Self) -> Result<Vec<BundleDefect>, BackupError> {
+        let mut before = earlier.remembered_damage()?;
+        let mut defects = Vec::new();
+        for (at, now) in self.remembered_damage()? {
+            let known = before.remove(&at).unwrap_or_default().given_up;
+            for offsets in now.given_up.iter().flat_map(|offsets| known.gaps(offsets)) {
+                let what = "a repair has given them up".to_owned();
+                defects.push(BundleDefect {
+                    at,
+                    topic: None,
+                    lost: vec![offsets.clone()],
+                    offsets,
+                    what,
+                });
+            }
+        }
+        if !defects.is_empty() {
+            self.name_topics(&mut defects);
+        }
+        Ok(defects)
+    }
+
     /// Fails if this backup has a segment or a readable chunk with offsets that were lost.
     pub(super) async fn check_replaceable(
         &self,
