@@ -161,13 +161,16 @@ async fn erase(
     // Even if the log had no value: an expired bundle or an abandoned upload may have one.
     let (store, folder) = pass.core.folder_of(pass.at).map_err(StoreError::from)?;
     let turn = turn.ok_or(PassError::Interrupted)?;
-    match Box::pin(sweep_after_erasure(pass.core, pass.shard, pass.at, &turn)).await {
-        Ok(backups) => progress.backups = backups,
+    let spared = match Box::pin(sweep_after_erasure(pass.core, pass.shard, pass.at, &turn)).await {
+        Ok(spared) => spared,
         Err(error) => return Ok(Some(format!("the bucket is not swept yet: {error}"))),
-    }
+    };
+    progress.backups = spared.backups;
     let deadline = Instant::now() + store.settings().request_timeout;
+    let versions = old_versions::describe(store.bucket().as_ref(), &folder.name(), deadline).await;
+    let kept = spared.of_recovery.map(|kept| format!("{kept}. They may have values of the key"));
     progress.old_versions =
-        old_versions::describe(store.bucket().as_ref(), &folder.name(), deadline).await;
+        kept.into_iter().chain(versions).reduce(|one, other| format!("{one}. Also, {other}"));
     Ok(None)
 }
 

@@ -38,8 +38,8 @@ pub(crate) enum ClaimError {
     Bucket(#[from] BucketError),
     #[error(
         "the bucket has claim {seen}, but this cluster has only counted to {own}: a second cluster \
-         runs on copies of these disks, or this one was rolled back. Nothing is uploaded or deleted. \
-         Stop the cluster that must not use the bucket, and if that is the other one, run \
+         runs on copies of these disks, or this one was rolled back or recovered. Nothing is uploaded or deleted. \
+         Stop any cluster that must not use the bucket, and unless that is this one, run \
          `waymark cluster bucket claim`"
     )]
     Foreign { seen: u64, own: u64 },

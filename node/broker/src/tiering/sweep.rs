@@ -67,14 +67,21 @@ pub(crate) enum SweepError {
 /// The uploads that no shard names, and never will.
 type Garbage = BTreeMap<TopicPartition, BTreeSet<UploadId>>;
 
+/// What the sweep of an erasure has left in the bucket.
+#[derive(Debug)]
+pub(crate) struct SparedUploads {
+    /// The backups that name some.
+    pub(crate) backups: Vec<String>,
+    /// Describes those that a recovery has marked.
+    pub(crate) of_recovery: Option<String>,
+}
+
 /// One sweep of a node.
 #[derive(Debug)]
 struct Sweep<'a> {
     core: &'a BrokerCore,
     store: &'a BundleStore,
     cluster: ClusterId,
-    /// An erasure spares neither what a recovery has kept, nor what a voter that is behind names.
-    is_erasure: bool,
     /// A note for each folder in which it has spared what a recovery has kept.
     kept: Mutex<Vec<Note>>,
 }
@@ -110,23 +117,27 @@ pub(super) async fn run(core: &BrokerCore, store: &BundleStore, cluster: Cluster
 }
 
 /// Deletes every upload of a partition that its bundles do not need, also those that deposed
-/// leaders were making. Returns the backups that still have some.
+/// leaders were making. Does not wait for a voter that is behind.
 pub(crate) async fn sweep_after_erasure(
     core: &BrokerCore,
     shard: &Shard,
     at: TopicPartition,
     turn: &PartitionTurn,
-) -> Result<Vec<String>, SweepError> {
+) -> Result<SparedUploads, SweepError> {
     let (store, cluster) = core.bucket()?;
     let deadline = Instant::now() + PROPOSAL_TIME;
     let waits = core.peer_ids().map(|node| async move {
         core.consensus.await_uploads(node, at, deadline).await.map_err(|_| SweepError::Silent(node))
     });
     join_all(waits).await.into_iter().try_for_each(|ended| ended)?;
-    let sweep = Sweep { is_erasure: true, ..Sweep::new(core, store, cluster) };
+    let sweep = Sweep::new(core, store, cluster);
     let garbage = sweep.garbage_of(shard, at, turn).await?;
     core.bucket_status.lock().erased.insert(at);
-    sweep.delete([(at, garbage)].into()).await
+    let backups = sweep.delete([(at, garbage)].into()).await?;
+    Ok(SparedUploads {
+        backups,
+        of_recovery: sweep.kept.into_inner().pop().map(|note| note.message),
+    })
 }
 
 /// Sweeps the partitions of erasures once more, because a put that its node has given up may land
@@ -136,7 +147,7 @@ pub(super) async fn repeat_after_erasures(
     store: &BundleStore,
     cluster: ClusterId,
 ) {
-    let sweep = Sweep { is_erasure: true, ..Sweep::new(core, store, cluster) };
+    let sweep = Sweep::new(core, store, cluster);
     loop {
         let erased = std::mem::take(&mut core.bucket_status.lock().erased);
         sleep(2 * store.settings().request_timeout).await;
@@ -176,7 +187,7 @@ async fn unless_behind(shard: &Shard, garbage: Garbage) -> Result<Garbage, Sweep
 
 impl<'a> Sweep<'a> {
     fn new(core: &'a BrokerCore, store: &'a BundleStore, cluster: ClusterId) -> Self {
-        Self { core, store, cluster, is_erasure: false, kept: Mutex::default() }
+        Self { core, store, cluster, kept: Mutex::default() }
     }
 
     fn folder(&self, at: TopicPartition) -> PartitionFolder {
@@ -220,7 +231,7 @@ impl<'a> Sweep<'a> {
     /// Returns the uploads of a listing that may be deleted if nothing names them.
     fn candidates(&self, at: TopicPartition, listing: PartitionListing) -> BTreeSet<UploadId> {
         let PartitionListing { mut uploads, kept, .. } = listing;
-        if self.is_erasure || kept.is_empty() {
+        if kept.is_empty() {
             return uploads;
         }
         uploads.retain(|upload| !kept.contains_key(upload));

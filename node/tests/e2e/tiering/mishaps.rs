@@ -141,4 +141,6 @@ async fn a_recovery_promises_only_what_the_bucket_has_and_a_repair_takes_the_new
     repair(&cluster).await;
     cluster.run("cluster health --wait 1m");
     assert_eq!(cluster.run(&format!("consume {TOPIC} --from beginning -e")), "old\n".repeat(99));
+    let erased = cluster.run(&format!("topic erase {TOPIC} --key 5"));
+    assert!(erased.contains("records that a recovery has lost"), "{erased}");
 }
