@@ -113,11 +113,11 @@ pub(super) async fn verify(
         };
         let read = reads && outcome.is_ok();
         let damage = outcome.unwrap_or_else(|error| {
-            let is_too_old = !reads && error.is(ErrorCode::Unsupported);
-            OffloadedDamage {
-                unreadable: Vec::new(),
-                doubt: (!is_too_old).then(|| error.to_string()),
-            }
+            let doubt = match error.is(ErrorCode::Unsupported) {
+                true => reads.then(|| "a node's program is too old: upgrade all nodes".to_owned()),
+                false => Some(error.to_string()),
+            };
+            OffloadedDamage { unreadable: Vec::new(), doubt }
         });
         OffloadedVerdict {
             topic: at.topic.to_string(),

@@ -78,9 +78,25 @@ pub(super) fn unled_since_restore(context: &NodeContext) -> Vec<ShardId> {
 pub(super) fn problems(context: &NodeContext) -> Vec<Note> {
     let misaddressed = context.misaddressed.lock().clone();
     let of_shares = context.diagnostics.share_problems.lock().clone();
-    let of_bucket = context.diagnostics.bucket_problems.lock().clone();
+    let mut of_bucket = context.diagnostics.bucket_problems.lock().clone();
+    if of_bucket.is_empty() && context.bundles.is_some() {
+        of_bucket.extend(context.replicas.all().iter().find_map(undescribed_damage));
+    }
     let of_place = misaddressed.into_iter().chain(second_cluster(context));
     of_place.chain(of_shares).chain(of_bucket).collect()
+}
+
+/// The broker describes damage in the bucket only a moment after a start or an election.
+fn undescribed_damage(shard: &Shard) -> Option<Note> {
+    let has_damage = shard.leadership().ready
+        && shard.read(|state| {
+            let mut remote = state.partitions().filter_map(|(_, view)| view.remote);
+            remote.any(|remote| !remote.damaged().is_empty())
+        });
+    has_damage.then(|| Note {
+        subject: format!("shard {}", shard.id()),
+        message: "it has damaged records in the bucket. Ask again for their offsets".to_owned(),
+    })
 }
 
 /// Returns the notes on this node's place in its cluster.

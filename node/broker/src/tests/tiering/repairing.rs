@@ -94,6 +94,7 @@ async fn a_changed_byte_is_found_by_reading_outlasts_a_restart_and_costs_one_bat
     assert_eq!((findings.damaged.len(), findings.read_bytes), (1, tiered.bundles()[0].bytes));
     sleep(CHECKPOINT).await;
     let tiered = tiered.restart().await;
+    assert_ne!(tiered.problems().await, "");
     sleep(3 * SECOND).await;
     assert!(tiered.problems().await.contains("offsets 10 to 11 cannot be read"));
     tiered.assert_repair_loses(10..11).await;
