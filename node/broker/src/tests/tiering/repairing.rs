@@ -215,3 +215,24 @@ async fn a_repair_takes_no_batch_of_an_epoch_that_had_ended_before_its_offset() 
     writer.finish(NOON).await.unwrap();
     tiered.assert_repair_loses(10..20).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_repair_prefers_the_upload_of_the_last_pass_to_an_older_and_smaller_one() {
+    let settings = BucketSection { sweep_interval: 600 * SECOND, ..bucket_settings() };
+    let configs = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "1")];
+    let tiered = Tiered::with(settings, &configs).await;
+    for words in ["a=1 b=1", "b=2 c=1"] {
+        tiered.node.write(0, words).await;
+        tiered.age().await;
+    }
+    tiered.set(&[("min.cleanable.dirty.ratio", "0")]).await.unwrap();
+    let upload = tiered.offload_all().await;
+    // No bundle names the same objects in another folder, as after an extension.
+    let other = format!("{}/{:032x}", upload.rsplit_once('/').unwrap().0, 7);
+    for name in tiered.objects(&upload) {
+        tiered.bucket.set(&name.replace(&upload, &other), tiered.bucket.objects().remove(&name));
+    }
+    tiered.lose(&upload);
+    assert_eq!(tiered.repair(true).await, Ok(Vec::new()));
+    assert_eq!(tiered.offsets(0).await, Ok(vec![0, 2, 3]));
+}

@@ -59,7 +59,7 @@ impl OffloadedRecords {
     ) -> Result<(), BucketError> {
         let listing = store.list_partition(folder).await?;
         let check = listing.check_sizes(kept.bundles).await?;
-        for (upload, end) in listing.unnamed_ends(&check).await? {
+        for (upload, end) in listing.unnamed_ends(&check.needed).await? {
             if end > kept.end {
                 let beyond = self.beyond_end.entry(folder).or_insert(kept.end..end);
                 beyond.end = beyond.end.max(end);

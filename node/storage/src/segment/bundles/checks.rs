@@ -187,9 +187,9 @@ impl PartitionListing {
     /// If the bucket fails.
     pub async fn unnamed_ends(
         &self,
-        check: &SizeCheck,
+        named: &BTreeSet<UploadId>,
     ) -> Result<Vec<(UploadId, i64)>, BucketError> {
-        let unnamed: Vec<UploadId> = self.uploads.difference(&check.needed).copied().collect();
+        let unnamed: Vec<UploadId> = self.uploads.difference(named).copied().collect();
         let ends = stream::iter(unnamed).map(|upload| async move {
             let name = self.folder.object(UploadedObject { upload, part: None });
             let list = unless_damaged(|| self.store.bucket().get(&name, None)).await?;

@@ -2,7 +2,7 @@
 //! it outlives the loss of its neighbours, and of the bundle's list.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use bytes::{Buf as _, Bytes};
@@ -132,7 +132,10 @@ impl<'a> BundleSalvage<'a> {
                 let parts = list.chunks.chunk_by(|one, next| one.object() == next.object());
                 parts.map(|chunks| SalvageSource::Listed(chunks.to_vec())).collect()
             }
-            None => salvage.choose(&salvage.first_heads(named).await?),
+            None => {
+                let ends = listing.unnamed_ends(named).await?.into_iter().collect();
+                salvage.choose(&salvage.first_heads(named).await?, &ends)
+            }
         };
         Ok(salvage)
     }
@@ -156,9 +159,13 @@ impl<'a> BundleSalvage<'a> {
     }
 
     /// Orders the parts that may have offsets of the bundle. Its own upload goes before any other.
-    /// Of two others, the later append has replaced the earlier, and the smaller part has had more
-    /// passes.
-    fn choose(&self, parts: &[(UploadedObject, Head)]) -> VecDeque<SalvageSource> {
+    /// Of two others the newer one goes first: it has the later append, or reaches further, or has
+    /// become smaller by a pass.
+    fn choose(
+        &self,
+        parts: &[(UploadedObject, Head)],
+        ends: &BTreeMap<UploadId, i64>,
+    ) -> VecDeque<SalvageSource> {
         let Bundle { base_offset, next_offset, upload: own, .. } = self.bundle;
         let own_first = parts.iter().find(|(part, _)| part.upload == own);
         let own_start = own_first.map_or(next_offset, |(_, head)| head.base_offset);
@@ -169,12 +176,14 @@ impl<'a> BundleSalvage<'a> {
             let reused_from = self.listing.kept.get(&upload).copied().unwrap_or(i64::MAX);
             let below = if upload == own { next_offset } else { own_start.min(reused_from) };
             let begun = parts.partition_point(|(_, head)| head.base_offset <= base_offset);
-            for (part, head) in &parts[begun.saturating_sub(1)..] {
-                if base_offset.max(head.base_offset) < below {
-                    let rank = (Reverse(head.append_time_ms), self.listing.sizes.get(part));
-                    chosen.push((head.base_offset, rank, *part, below));
-                }
-            }
+            let mut needed = parts[begun.saturating_sub(1)..].to_vec();
+            needed.retain(|(_, head)| base_offset.max(head.base_offset) < below);
+            let Some((_, first)) = needed.first() else { continue };
+            let bytes: u64 =
+                parts.iter().filter_map(|(part, _)| self.listing.sizes.get(part)).sum();
+            let rank =
+                (first.base_offset, Reverse((first.append_time_ms, ends.get(&upload))), bytes);
+            chosen.extend(needed.iter().map(|(part, _)| (rank, *part, below)));
         }
         chosen.sort_unstable();
         chosen.into_iter().map(|(.., part, below)| SalvageSource::Unlisted(part, below)).collect()
