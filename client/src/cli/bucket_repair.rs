@@ -95,7 +95,7 @@ fn repair_text(output: &RepairOutput) -> String {
         lines.extend(error.iter().map(|why| format!("{name}: NOT finished: {}", printable(why))));
     }
     if output.compacted {
-        lines.push("The topic is compacted: a key may lose its newest value, and a deleted or erased key may return.".to_owned());
+        lines.push("The topic is compacted: also without lost offsets, a key may have an older value or none, and a deleted or erased key may return.".to_owned());
     }
     if output.partitions.iter().any(|repair| !repair.lost_offsets.is_empty()) {
         let warning = "After the repair, groups and queues skip these offsets, and do not count them \
