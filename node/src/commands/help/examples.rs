@@ -77,6 +77,7 @@ pub(super) const ALL: &[&str] = &[
     "waymark cluster history --limit 20",
     "waymark cluster bucket",
     "waymark cluster bucket claim",
+    "waymark cluster bucket repair orders",
     "waymark cluster drain 1",
     "waymark cluster undrain 1",
     "waymark cluster remove 4 --dry-run",
