@@ -71,6 +71,8 @@ async fn the_topic_has_each_change_once_although_every_node_is_killed_in_turn() 
     assert_eq!(texts, Vec::from_iter(history.iter().map(|entry| entry.change.as_str())));
     assert_eq!(texts.len(), 9);
 
+    // A node that has only just started may not deliver its last record in time.
+    cluster.run("cluster health --wait 1m");
     cluster.stop(3).await;
     let shown = cluster.run("audit show --type stop,change --since 1h --limit 2");
     assert!(shown.contains("after-3") && shown.contains("node 3 stops recording"), "{shown}");
