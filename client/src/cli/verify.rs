@@ -18,7 +18,8 @@ pub struct VerifyArguments {
     /// Only these topics
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Also read every offloaded record from the bucket. Without this, only known damage there shows
+    /// Also read every offloaded record from the bucket. Without this, only known damage there
+    /// shows
     #[arg(long)]
     offloaded: bool,
 }

@@ -46,7 +46,7 @@ impl BrokerCore {
         voters: Vec<NodeId>,
         deadline: Instant,
     ) -> Result<StateComparison, Failure> {
-        // A silent replica of another shard has used up the time, which says nothing of this quorum.
+        // A silent replica of another shard has used up the time. This quorum may be sound.
         if Instant::now() >= deadline {
             let replicas = voters.into_iter().map(|node| (node, digest(Ok(None)))).collect();
             return Ok(StateComparison { part: format!("shard {shard}"), index: 0, replicas });

@@ -1,5 +1,5 @@
-//! Writes a damaged bundle again, with every batch that the bucket still has. Fillers cover the lost
-//! offsets, so that all others stay. Only an operator gives a record up (S36).
+//! Writes a damaged bundle again, with every batch that the bucket still has. Fillers cover the
+//! lost offsets, so that all others stay. Only an operator gives a record up (S36).
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -1,5 +1,5 @@
-//! Real nodes after a mishap with their bucket: lost objects, an old copy, and a recovery. Each test
-//! follows the advice that it gets.
+//! Real nodes after a mishap with their bucket: lost objects, an old copy, and a recovery. Each
+//! test follows the advice that it gets.
 
 use std::fs;
 use std::path::Path;

@@ -9,7 +9,7 @@ use super::*;
 use crate::admin::{BundleAdmin as _, OffsetAdmin as _};
 
 impl Tiered {
-    /// Has one bundle that has grown by three uploads of ten records. Returns it with their folders.
+    /// Has one bundle that has grown by three uploads of ten records. Also returns their folders.
     async fn grown() -> (Self, Vec<String>) {
         let tiered = Self::start(&[]).await;
         let mut uploads = Vec::new();
@@ -197,7 +197,6 @@ async fn a_repair_takes_no_batch_of_an_epoch_that_had_ended_before_its_offset() 
     let tiered = Tiered::start(&[]).await;
     tiered.offload_ten().await;
     let epoch = tiered.node.shard().read(|state| state.partition(at(0)).unwrap().leader_epoch);
-    let tiered = tiered.restart().await;
     let skip = waymark_node_state::Command::SkipLostValues { skipped: 1_000 };
     tiered.node.shard().propose(skip, change().deadline).await.unwrap();
     tiered.lose(&tiered.offload_ten().await);

@@ -1,5 +1,5 @@
-//! Finds the batches that are left of a damaged bundle. Each frame has its offsets and checksums, so
-//! it outlives the loss of its neighbours, and of the bundle's list.
+//! Finds the batches that are left of a damaged bundle. Each frame has its offsets and checksums,
+//! so it outlives the loss of its neighbours, and of the bundle's list.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
