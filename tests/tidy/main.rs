@@ -69,7 +69,7 @@ fn files_and_functions_keep_their_shape() {
 }
 
 #[test]
-fn nothing_unfinished_or_foreign_is_in_the_text() {
+fn no_text_is_unfinished_or_cites_an_issue() {
     report(&text_files().iter().flat_map(words::check_text).collect::<Vec<_>>());
 }
 
