@@ -181,8 +181,8 @@ A bug counts as found if the expected check fails, and the same run passes witho
 mod tests {
     use super::*;
     use crate::checkers::{lateness, replica_checker};
-    use crate::invariants;
     use crate::plan::Plan;
+    use crate::{invariants, schema_users};
 
     #[test]
     fn the_reference_lists_every_check() {
@@ -191,7 +191,8 @@ mod tests {
              rule that all replicas keep in every step.\n\n| id | what must hold |\n|---|---|\n"
             .to_owned();
         let promises = invariants::TABLE.iter().map(|check| (check.id, check.sentence));
-        for (id, sentence) in promises.chain([lateness::PROMISE]).chain(replica_checker::RULES) {
+        let promises = promises.chain([lateness::PROMISE]).chain(schema_users::CHECKS);
+        for (id, sentence) in promises.chain(replica_checker::RULES) {
             writeln!(page, "| {id} | {sentence} |").unwrap();
         }
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/checks.md");

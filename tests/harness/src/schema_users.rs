@@ -24,6 +24,22 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The types that race for a field. Of two different ones, only `long` reads `int`.
 const TYPES: [&str; 3] = ["int", "long", "string"];
 
+/// The id of a check, and what must hold.
+type RegistryCheck = (&'static str, &'static str);
+
+const ONE_SCHEMA: RegistryCheck =
+    ("G11", "an id names one schema for ever, also after a deletion or an import");
+const FOUND: RegistryCheck = ("G11b", "an acknowledged registration is found at every node");
+const COMPATIBLE: RegistryCheck =
+    ("G11c", "each version of a subject reads the one before it, also if registrations race");
+const REFERENCES: RegistryCheck = ("G11d", "no version is deleted while another refers to it");
+const VALIDATED: RegistryCheck =
+    ("G11e", "a topic that demands schemas takes a newly registered id, and no unknown one");
+/// The checks that the reference lists.
+#[cfg(test)]
+pub(crate) const CHECKS: [RegistryCheck; 5] =
+    [ONE_SCHEMA, FOUND, COMPATIBLE, REFERENCES, VALIDATED];
+
 /// Why a round ends early.
 enum EarlyEnd {
     Unavailable,
@@ -43,8 +59,8 @@ impl From<Error> for EarlyEnd {
 
 type Stepped<T = ()> = Result<T, EarlyEnd>;
 
-fn ensure(holds: bool, otherwise: &str) -> Stepped {
-    holds.then_some(()).ok_or_else(|| EarlyEnd::Violation(otherwise.to_owned()))
+fn ensure(holds: bool, (id, _): RegistryCheck, otherwise: &str) -> Stepped {
+    holds.then_some(()).ok_or_else(|| EarlyEnd::Violation(format!("{id}: {otherwise}")))
 }
 
 /// Returns whether a call has been refused with a code.
@@ -76,7 +92,7 @@ impl RegistryCallers {
 
     fn note(&self, id: i32, text: &str) -> Stepped {
         let is_same = self.texts.lock().entry(id).or_insert_with(|| text.to_owned()) == text;
-        ensure(is_same, "an id has two schemas")
+        ensure(is_same, ONE_SCHEMA, "an id has two schemas")
     }
 
     async fn register(
@@ -111,7 +127,11 @@ impl RegistryCallers {
             self.note(version.id, &text)?;
             fields.extend(TYPES.into_iter().find(|field| record(subject, field).text == text));
         }
-        ensure(fields.len() == 1 || fields == ["int", "long"], "a subject breaks its level")
+        ensure(
+            fields.len() == 1 || fields == ["int", "long"],
+            COMPATIBLE,
+            "a subject breaks its level",
+        )
     }
 
     async fn read_everywhere(&self, turn: usize) -> Stepped {
@@ -121,6 +141,7 @@ impl RegistryCallers {
             let found = client.admin().schema(SchemaKey::Id(id)).await;
             ensure(
                 !is_refused(found, RegistryError::SchemaNotFound)?,
+                FOUND,
                 "a registered schema is not found",
             )
         });
@@ -136,6 +157,7 @@ impl RegistryCallers {
         });
         ensure(
             is_refused(imported.await, RegistryError::NotPermitted)?,
+            ONE_SCHEMA,
             "an import has taken an id in use",
         )
     }
@@ -154,7 +176,11 @@ impl RegistryCallers {
         });
         let is_referred = !is_refused(registered, RegistryError::InvalidSchema)?;
         let is_deleted = !is_refused(deleted, RegistryError::ReferenceExists)?;
-        ensure(!(is_referred && is_deleted), "a version is deleted while another refers to it")?;
+        ensure(
+            !(is_referred && is_deleted),
+            REFERENCES,
+            "a version is deleted while another refers to it",
+        )?;
         for subject in [user, used] {
             one.delete_versions(&subject, &[1], false).await?;
             other.delete_versions(&subject, &[1], true).await?;
@@ -184,10 +210,18 @@ impl RegistryCallers {
             }
         };
         for partition in 0..3 {
-            ensure(!send(partition, i32::MAX).await?, "a record of an unknown schema is accepted")?;
+            ensure(
+                !send(partition, i32::MAX).await?,
+                VALIDATED,
+                "a record of an unknown schema is accepted",
+            )?;
             let schema = record(&format!("produced-{turn}-{partition}"), "int");
             let id = self.register(turn, &format!("{TOPIC}-value"), &schema).await?;
-            ensure(send(partition, id).await?, "a record of a registered schema is refused")?;
+            ensure(
+                send(partition, id).await?,
+                VALIDATED,
+                "a record of a registered schema is refused",
+            )?;
         }
         Ok(())
     }
