@@ -1,4 +1,4 @@
-//! Has the imports that clients do not register (R6): only their names, numbers and types.
+//! Has the imports that clients do not register: only their names, numbers and types.
 
 use prost_reflect::DescriptorPool;
 use prost_types::FileDescriptorProto;

@@ -1,4 +1,5 @@
-//! Writes the canonical form (R5). Its hash is stored, so nothing here may ever change.
+//! Writes the canonical form: schemas that have the same one are the same schema. Its hash is
+//! stored, so nothing here may ever change.
 //!
 //! All is sorted but messages, whose positions are in records, and the values of an enum, whose
 //! first is the default. Options go by number, and strings are in hex. The options of a range of

@@ -1,4 +1,4 @@
-//! Compares a reader with a writer (R10): messages by name, and fields by number.
+//! Compares a reader with a writer: messages by name, and fields by number.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Protobuf schemas, as `.proto` text or as a `FileDescriptorProto` in base64 (R6).
+//! Protobuf schemas, as `.proto` text or as a `FileDescriptorProto` in base64.
 //!
 //! | file | job |
 //! |---|---|
@@ -72,7 +72,7 @@ impl ProtobufSchema {
         )))
     }
 
-    /// R5: the same for both forms.
+    /// The canonical form, which is the same for a text and for its descriptor.
     pub(crate) fn canonical(&self) -> String {
         canonical::canonical(&self.file)
     }
@@ -93,7 +93,7 @@ impl ProtobufSchema {
         }
     }
 
-    /// R10: why this schema cannot read what `writer` wrote.
+    /// Says why this schema cannot read what `writer` wrote.
     pub(crate) fn incompatibilities(
         &self,
         writer: &Self,

@@ -15,9 +15,9 @@ async fn the_commands_of_the_guide_do_what_it_says() {
     let variables = vec![("WAYMARK_BOOTSTRAP", cluster.addresses().join(","))];
     let mut guide = Guide::section_of(PAGE, "A first schema", variables);
     let first = guide.block("json");
-    fs::write(guide.folder().join("order.avsc"), first).unwrap();
+    fs::write(guide.folder().join("refund.avsc"), first).unwrap();
     let second = first.replace("\"long\"}", r#""long"}, {"name": "currency", "type": "string"}"#);
-    fs::write(guide.folder().join("order-2.avsc"), second).unwrap();
+    fs::write(guide.folder().join("refund-2.avsc"), second).unwrap();
     for step in ["register", "topic create", "produce", "consume"] {
         guide.run(step);
     }
@@ -26,10 +26,10 @@ async fn the_commands_of_the_guide_do_what_it_says() {
     guide.assert_finished();
 
     for (value, cause) in [("plain\n", "names no schema"), ("\0\0\0\0\x63\x02\n", "id 99")] {
-        let refused = waymark(&cluster, "produce orders", value);
+        let refused = waymark(&cluster, "produce refunds", value);
         assert!(String::from_utf8_lossy(&refused.stderr).contains(cause), "{refused:?}");
     }
-    assert_eq!(cluster.run("consume orders -e --decode").lines().count(), 1);
+    assert_eq!(cluster.run("consume refunds -e --decode").lines().count(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

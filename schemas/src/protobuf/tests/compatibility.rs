@@ -1,4 +1,4 @@
-//! Each rule of R10, with a pair that passes and one that fails.
+//! Each rule of compatibility, with a pair that passes and one that fails.
 
 use super::*;
 use crate::model::{MAX_INCOMPATIBILITIES, Sides};
