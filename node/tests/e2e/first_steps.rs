@@ -1,5 +1,6 @@
 //! Runs the commands of `docs/first-steps.md`, and compares their output with the page.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -36,6 +37,25 @@ async fn the_first_steps_print_what_the_page_shows() {
         assert!(ran.status.success(), "{command}: {printed}");
         assert_eq!(words(&printed), words(shown), "{command}: {printed}");
     }
+}
+
+#[test]
+fn the_pages_that_a_reader_follows_on_one_cluster_create_different_topics() {
+    let pages = [
+        PAGE,
+        include_str!("../../../README.md"),
+        include_str!("../../../docs/client.md"),
+        include_str!("../../../docs/compaction.md"),
+        include_str!("../../../docs/queues.md"),
+        include_str!("../../../docs/schemas.md"),
+        include_str!("../../../docs/tiering.md"),
+    ];
+    let mut created = BTreeSet::new();
+    for arguments in pages.iter().flat_map(|page| page.split("waymark topic create ").skip(1)) {
+        let topic = arguments.split_whitespace().next().unwrap();
+        assert!(created.insert(topic), "the pages create the topic {topic} twice");
+    }
+    assert!(created.len() >= pages.len());
 }
 
 #[test]
