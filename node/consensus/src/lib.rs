@@ -347,7 +347,7 @@ async fn run(context: &Arc<NodeContext>) {
         leader_balancer::balance(context).boxed(),
         stall_detector::note_slow_journal(context).boxed(),
         stall_detector::leave_stalled_disk(context).boxed(),
-        journal_reclaimer::reclaim(&parts.journal, replicas, options).boxed(),
+        journal_reclaimer::reclaim(&parts.journal, replicas, options, &context.free_space).boxed(),
         disk_space.boxed(),
         log_repair::repair_unreadable(&parts.journal, network).boxed(),
     ];

@@ -115,3 +115,16 @@ async fn the_full_node_is_a_problem_of_the_cluster() {
     with_free(&fixture, 2 * MARK).await;
     assert_eq!(fixture.broker.core.problems().await.expect("a catalog"), vec![]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_journal_keeps_entries_for_followers_only_while_the_disk_has_room() {
+    let fixture = BrokerFixture::start().await;
+    for _ in 0..120 {
+        fixture.append(to(0, sized(1, 50 << 10, None))).await.expect("appended");
+    }
+    sleep(Duration::from_secs(65)).await;
+    assert!(fixture.journal.disk_bytes() > 5 << 20);
+    with_free(&fixture, MARK - 1).await;
+    sleep(4 * SOON).await;
+    assert!(fixture.journal.disk_bytes() < 3 << 20);
+}
