@@ -42,6 +42,7 @@ impl ShareLeaders {
             shard: shard.clone(),
             id: own.ok_or_else(|| no_leader("the leader has just changed"))?,
             turn: tokio::sync::Mutex::default(),
+            search_turn: Arc::default(),
             changed: Notify::new(),
             memory: Mutex::default(),
             unfinished_of_node: Arc::clone(&self.unfinished),
@@ -77,6 +78,8 @@ pub(super) struct ShareLeader {
     pub(super) id: LeaderId,
     /// Fetches queue here, so they are served in turn, and a change wakes only the first.
     pub(super) turn: tokio::sync::Mutex<()>,
+    /// Held by the one search for the group's first offset, which may outlast its fetch.
+    pub(super) search_turn: Arc<tokio::sync::Mutex<()>>,
     /// Notified when claims end.
     pub(super) changed: Notify,
     /// Lock this before a shard is read, never while it is.

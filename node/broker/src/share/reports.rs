@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use waymark_node_state::share::{ShareEntry, ShareKey, ShareOpening, ShareReport, ShareStart};
 use waymark_node_state::{Command, Reply};
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::{ShardId, TopicPartition};
+use waymark_proto::ids::ShardId;
 
 use super::calls::ShareMember;
 use super::leader::ShareLeader;
@@ -123,14 +123,23 @@ impl ShareGroups {
     /// partition for long. It goes on until the bucket's timeout, and fills the cache for the next.
     async fn search(
         &self,
-        at: TopicPartition,
+        leader: &Arc<ShareLeader>,
         time_ms: i64,
         isolation: Isolation,
     ) -> Result<Option<i64>, Failure> {
         let broker = self.0.clone();
-        let search = tokio::spawn(async move {
-            broker.find_offset(at, OffsetSpec::AtTime(time_ms), isolation, None).await
-        });
+        // The task holds the leader, or an eviction would give the next fetch another turn.
+        let leader = Arc::clone(leader);
+        let search = async move {
+            let turn = Arc::clone(&leader.search_turn).lock_owned().await;
+            let task = tokio::spawn(async move {
+                let _turn = turn;
+                broker
+                    .find_offset(leader.key.at, OffsetSpec::AtTime(time_ms), isolation, None)
+                    .await
+            });
+            task.await
+        };
         match timeout(SEARCH_TIME, search).await {
             Ok(Ok(found)) => Ok(found?.offset),
             _ => {
@@ -142,7 +151,7 @@ impl ShareGroups {
     /// Returns a share partition's report, and the shard of its group.
     async fn prepare(
         &self,
-        leader: &ShareLeader,
+        leader: &Arc<ShareLeader>,
         proposes_start: bool,
         deadline: Instant,
     ) -> Result<(ShardId, ShareReport), Failure> {
@@ -164,7 +173,7 @@ impl ShareGroups {
                 ShareOffsetReset::ByDuration(age) => {
                     let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
                     let time_ms = core.env.clock.now_ms().saturating_sub(age_ms).max(0);
-                    match self.search(leader.key.at, time_ms, settings.isolation).await {
+                    match self.search(leader, time_ms, settings.isolation).await {
                         // The group has most likely started here, and then needs no proposal.
                         Err(_) if leader.start().is_some() => None,
                         found => found?.or(end),

@@ -68,3 +68,13 @@ async fn a_search_for_the_first_offset_in_the_bucket_keeps_no_local_job_back() {
     assert_eq!(Vec::from_iter(fetched.values().map(Result::is_ok)), [false, false, false, true]);
     assert!(began.elapsed() < 2 * SECOND);
 }
+
+#[tokio::test(start_paused = true)]
+async fn many_fetches_leave_one_search_waiting_for_the_bucket() {
+    let (node, _bucket) = with_hanging_bucket(&["share.auto.offset.reset=by_duration:PT2H"]).await;
+    let tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
+    let before = tasks();
+    let fetch = async |_| node.shares().fetch(fetch_of("a", 1), &mut || 1 << 20).await;
+    futures::future::join_all((0..50).map(fetch)).await;
+    assert!(tasks() < before + 10, "{before} tasks have become {}", tasks());
+}
