@@ -64,8 +64,21 @@ impl AbortedIndex {
             })?;
             all.extend(listed.into_iter().filter(|it| it.overlaps(&range)));
         }
-        all.sort_unstable_by_key(|it| (it.producer_id, it.first_offset));
-        Ok(Self(all))
+        Ok(Self::sorted(all))
+    }
+
+    fn sorted(mut all: Vec<AbortedTransaction>) -> Self {
+        all.sort_unstable_by_key(|aborted| (aborted.producer_id, aborted.first_offset));
+        // A restore that has rebuilt a lost page may list a part of a transaction again.
+        all.dedup_by(|next, kept| {
+            let overlaps =
+                next.producer_id == kept.producer_id && next.first_offset < kept.marker_offset;
+            if overlaps {
+                kept.marker_offset = kept.marker_offset.max(next.marker_offset);
+            }
+            overlaps
+        });
+        Self(all)
     }
 
     /// Returns the first offset of the aborted transaction that a transactional batch belongs to.
@@ -123,13 +136,14 @@ fn apply_view(read: &mut Batches, aborted: &AbortedIndex, is_raw: bool) {
     {
         let is_data = attributes & (TRANSACTIONAL | CONTROL) == TRANSACTIONAL;
         let transaction = aborted.find(producer_id, base_offset).filter(|_| is_data);
-        if attributes & CONTROL != 0 {
-            unended.remove(&producer_id);
-        } else if is_data
-            && unended.get(&producer_id).is_some_and(|listed| Some(*listed) != transaction)
-        {
-            // The marker was lost in the bucket. Within one response, the client would take the
-            // producer's next transaction for aborted too.
+        let follows_lost_marker = if attributes & CONTROL != 0 {
+            let listed = unended.remove(&producer_id);
+            listed.is_some() && listed != aborted.find(producer_id, base_offset - 1)
+        } else {
+            is_data && unended.get(&producer_id).is_some_and(|listed| Some(*listed) != transaction)
+        };
+        if follows_lost_marker {
+            // In one response, the client would take the producer's next records for aborted too.
             (read.next_offset, read.is_blocked) = (base_offset, false);
             break;
         }
@@ -260,5 +274,27 @@ mod tests {
         apply_view(&mut read, &AbortedIndex(vec![aborted]), true);
         assert_eq!((read.next_offset, read.is_blocked, read.aborted), (3, false, vec![(7, 0)]));
         assert_eq!(read.bytes.len(), 2 * HEADER_LEN);
+    }
+
+    #[test]
+    fn a_raw_read_ends_before_a_marker_that_may_commit_what_it_lists_as_aborted() {
+        let mut marker = transactional(3).to_vec();
+        marker[field::ATTRIBUTES].copy_from_slice(&(TRANSACTIONAL | CONTROL).to_be_bytes());
+        for (marker_offset, next_offset) in [(2, 3), (3, 4)] {
+            let mut read = Batches { next_offset: 4, ..Batches::default() };
+            read.bytes.push(transactional(0));
+            read.bytes.push(Bytes::from(marker.clone()));
+            let aborted = AbortedTransaction { producer_id: 7, first_offset: 0, marker_offset };
+            apply_view(&mut read, &AbortedIndex(vec![aborted]), true);
+            assert_eq!(read.next_offset, next_offset);
+        }
+    }
+
+    #[test]
+    fn a_transaction_stays_aborted_beyond_a_part_that_is_listed_again() {
+        let whole = AbortedTransaction { producer_id: 7, first_offset: 0, marker_offset: 9 };
+        let part = AbortedTransaction { first_offset: 2, marker_offset: 4, ..whole };
+        let index = AbortedIndex::sorted(vec![part, whole]);
+        assert_eq!([3, 8, 9].map(|offset| index.find(7, offset)), [Some(0), Some(0), None]);
     }
 }

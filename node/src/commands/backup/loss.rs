@@ -34,12 +34,13 @@ pub(super) fn warnings(
             ));
             let Some(transactions) = view.transactions else { continue };
             for gap in lost {
-                let (_, pages) = transactions.aborted_in(gap);
-                for page in pages.iter().filter(|page| gap.contains(&page.marker_offset)) {
+                let (aborted, _) = transactions.aborted_in(&(gap.start - 1..gap.start));
+                if let Some(first) = aborted.iter().map(|aborted| aborted.first_offset).min() {
                     warnings.insert(format!(
-                        "partition {} of topic {name} has lost a list of aborted transactions, so \
-                         read_committed fails at offsets {} to {}: move its readers past them",
-                        at.partition, page.first_offset, page.marker_offset
+                        "in partition {} of topic {name}, transactions that reach the gap at \
+                         offset {} were aborted or have lost their outcome, so read_committed \
+                         skips their records from offset {first} on",
+                        at.partition, gap.start
                     ));
                 }
             }

@@ -72,6 +72,13 @@ fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(field)
 }
 
+/// Returns whether a whole control batch commits its transaction.
+pub(super) fn commits(batch: &[u8]) -> bool {
+    let record = batch.get(HEADER_LEN..).and_then(|mut records| take_field(&mut records));
+    let key = record.and_then(|record| take_field(&mut record.get(3..)?));
+    matches!(key, Some([0, 0, 0, 1]))
+}
+
 /// Returns the page in a whole control batch, or `None` if it has none.
 #[must_use]
 pub fn page_of(batch: &[u8]) -> Option<Vec<AbortedTransaction>> {

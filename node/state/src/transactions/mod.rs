@@ -8,11 +8,13 @@
 //! | `coordinator` | the transactional ids of this shard: epochs and decisions |
 //! | `participant` | the latest transaction of each producer that has written to this shard |
 //! | `partition_index` | a partition's open and aborted transactions |
+//! | `lost_page` | finding aborted transactions again, for a restore that lacks their list |
 //! | `marker_counts` | how many markers lie between two offsets |
 //! | `marker` | the bytes of a control batch |
 
 mod command;
 mod coordinator;
+mod lost_page;
 pub mod marker;
 pub(crate) mod marker_counts;
 pub(crate) mod participant;
@@ -25,5 +27,6 @@ pub use self::command::{
 };
 pub(crate) use self::coordinator::Coordinator;
 pub use self::coordinator::{LAST_EPOCH, Transaction, TransactionPhase, TransactionalId};
+pub use self::lost_page::LostPage;
 pub use self::participant::OpenWrites;
 pub use self::partition_index::{AbortedPage, AbortedTransaction, PartitionTransactions};

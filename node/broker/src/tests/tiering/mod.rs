@@ -3,6 +3,7 @@
 mod compacting;
 mod reading;
 mod repairing;
+mod restoring;
 mod sweeping;
 mod uploading;
 

@@ -28,13 +28,13 @@ impl Tiered {
         self.offload_all().await
     }
 
-    async fn offload_all(&self) -> String {
+    pub(super) async fn offload_all(&self) -> String {
         self.age().await;
         let (_, folder) = self.node.broker.core.folder_of(at(0)).unwrap();
         folder.upload(self.bundles().last().unwrap().upload)
     }
 
-    fn lose(&self, part_of_names: &str) {
+    pub(super) fn lose(&self, part_of_names: &str) {
         self.objects(part_of_names).iter().for_each(|name| self.bucket.set(name, None));
     }
 

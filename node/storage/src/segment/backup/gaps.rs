@@ -15,6 +15,7 @@ use waymark_proto::ids::{ClusterId, ReplicaKey, TopicPartition};
 
 use super::in_bucket::with_retries;
 use super::index::SavedShard;
+use super::lost_pages::RemainingBatches;
 use super::verified::VerifiedPrefix;
 use super::{Backup, BackupError, BundleCheck, BundleDefect, OnProgress, ShardManifest};
 use crate::bucket::names::{PartitionFolder, UploadedObject};
@@ -31,7 +32,7 @@ pub(super) struct ShardGaps {
     /// The frames that follow the sound start of a segment.
     pub(super) segment_ends: BTreeMap<SegmentKey, Bytes>,
     /// The list of each bundle with gaps, and the part that has their frames.
-    uploads: BTreeMap<UploadId, (ChunkList, Bytes)>,
+    pub(super) uploads: BTreeMap<UploadId, (ChunkList, Bytes)>,
 }
 
 impl Backup {
@@ -68,6 +69,9 @@ impl Backup {
                 };
                 saved.manifest.gaps.add_bundle(&mut state, defect, bundle, list);
             }
+            let remains = RemainingBatches { saved, disk, store, cluster: self.cluster };
+            Box::pin(remains.rebuild_pages(&mut state, &[&defects[..], &of_bundles].concat()))
+                .await?;
             saved.manifest.adopt(state);
         }
         defects.extend(of_bundles);

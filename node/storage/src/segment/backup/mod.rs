@@ -14,6 +14,7 @@ mod error;
 mod gaps;
 mod in_bucket;
 mod index;
+mod lost_pages;
 mod restore;
 mod shard;
 mod update;
