@@ -98,8 +98,9 @@ fn repair_text(output: &RepairOutput) -> String {
         lines.push("The topic is compacted: also without lost offsets, a key may have an older value or none, and a deleted or erased key may return.".to_owned());
     }
     if output.partitions.iter().any(|repair| !repair.lost_offsets.is_empty()) {
-        let warning = "After the repair, groups and queues skip these offsets, and do not count them \
-                       as lost. A backup that still has the records refuses to be replaced.";
+        let warning = "After the repair, readers skip these offsets. Queues count their unfinished \
+                       ones as lost, and consumer groups do not. \
+                       A backup that still has the records refuses to be replaced.";
         lines.push(warning.to_owned());
     }
     let verdict = match output.repaired {

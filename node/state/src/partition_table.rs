@@ -146,7 +146,7 @@ impl Partitions {
 
     pub(super) fn change_tiers(&mut self, entry: &TieringEntry, index: u64) -> Result<(), Refusal> {
         let partition = self.by_id.get_mut(&entry.at).ok_or(Refusal::NoPartition(entry.at))?;
-        partition.change_tiers(entry.step, index)?;
+        partition.change_tiers(&entry.step, index)?;
         self.dirty.insert(entry.at);
         Ok(())
     }

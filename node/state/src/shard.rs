@@ -21,7 +21,7 @@ use super::partition::{AppendAt, Partition};
 use super::partition_table::Partitions;
 use super::reply::{Effect, Refusal, Reply};
 use super::share::SharePartitions;
-use super::tiering::TieringEntry;
+use super::tiering::{TieringEntry, TieringStep};
 use super::transactions::Coordinator;
 use super::transactions::participant::Participant;
 
@@ -256,7 +256,13 @@ impl ShardState {
     }
 
     fn change_tiers(&mut self, at: EntryAt, entry: &TieringEntry) -> Reply {
-        self.partitions.change_tiers(entry, at.index).map_or_else(Reply::Refused, |()| Reply::Done)
+        if let Err(refusal) = self.partitions.change_tiers(entry, at.index) {
+            return Reply::Refused(refusal);
+        }
+        if let TieringStep::RepairBundle { lost, .. } = &entry.step {
+            self.shares.change_all_of(entry.at, |share| share.follow_repair(lost));
+        }
+        Reply::Done
     }
 
     fn change_group(

@@ -37,7 +37,7 @@ fn problem_of_group(lag: &GroupLag) -> Option<Value> {
         return of_group(
             "critical",
             format!(
-                "has lost {} unread records to retention, as in {}",
+                "has lost {} unread records to retention or damage, as in {}",
                 lag.lost_records(),
                 lost.at
             ),

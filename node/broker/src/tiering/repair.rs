@@ -21,6 +21,9 @@ use super::damage::PartitionBundles;
 use crate::admin::RepairedBundle;
 use crate::retention::PROPOSAL_TIME;
 
+/// An entry joins neighbouring gaps beyond this number, and then overstates the loss.
+const MOST_LOST_RANGES: usize = 1_024;
+
 /// Why a repair has changed nothing.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RepairError {
@@ -251,8 +254,8 @@ impl RebuiltBundle {
     async fn replace_old(mut self, partition: &PartitionBundles<'_>) -> Result<(), RepairError> {
         let end = self.old.next_offset;
         let records_end = Some(self.written_to).filter(|written| self.ends_log && *written < end);
-        let lost =
-            self.lost.first().zip(self.lost.last()).map(|(first, last)| (first.start, last.end));
+        let joined = self.lost.chunks(self.lost.len().div_ceil(MOST_LOST_RANGES).max(1));
+        let lost = joined.filter_map(|run| Some(run.first()?.start..run.last()?.end)).collect();
         self.append_time_ms = self.old.last_append_ms;
         if records_end.is_some() {
             self.fill_to(end - 1).await?;

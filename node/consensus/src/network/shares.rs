@@ -31,7 +31,7 @@ pub struct ShareStatus {
     pub start: ShareStart,
     /// The records that the group has not finished.
     pub lag: i64,
-    /// The offsets that retention removed before they were finished.
+    /// The offsets that retention or an accepted loss removed before they were finished.
     pub lost: i64,
     /// Parts of the lag.
     pub counts: ShareCounts,

@@ -89,9 +89,11 @@ pub(super) fn to_stored(TieringEntry { at, step }: &TieringEntry) -> Kind {
             let offsets = Some(StoredOffsetRange { base_offset, next_offset });
             Step::MarkDamage(MarkDamage { generation, offsets, is_damaged })
         }
-        TieringStep::RepairBundle { revision, bundle, records_end, lost } => {
+        TieringStep::RepairBundle { revision, bundle, records_end, ref lost } => {
             let lost = lost
-                .map(|(base_offset, next_offset)| StoredOffsetRange { base_offset, next_offset });
+                .iter()
+                .map(|gap| StoredOffsetRange { base_offset: gap.start, next_offset: gap.end })
+                .collect();
             let bundle = Some(stored_bundle(&bundle));
             Step::RepairBundle(RepairBundle { revision, bundle, records_end, lost })
         }
@@ -120,7 +122,7 @@ pub(super) fn command(stored: stored::TieringEntry) -> Result<Command, DecodeErr
             revision: repair.revision,
             bundle: bundle(repair.bundle)?,
             records_end: repair.records_end,
-            lost: repair.lost.map(|lost| (lost.base_offset, lost.next_offset)),
+            lost: repair.lost.iter().map(|gap| gap.base_offset..gap.next_offset).collect(),
         },
     };
     let at = topic_partition(&stored.topic_id, stored.partition)?;

@@ -39,6 +39,11 @@ fn to_stored(share: &SharePartition) -> SharePartitionRow {
         end_offset: share.end,
         unfinished: ranges.map(|outcome| stored_range(&outcome)).collect(),
         lost: share.lost,
+        counted_gaps: share
+            .counted_gaps
+            .iter()
+            .map(|gap| stored_range(&(gap.clone(), None)))
+            .collect(),
         letters: share.letters.as_ref().map(stored_letters),
     }
 }
@@ -53,11 +58,13 @@ fn from_stored(stored: SharePartitionRow) -> Result<SharePartition, DecodeError>
         }
         _ => Err(DecodeError::OutOfRange("an unfinished record")),
     });
+    let gaps = stored.counted_gaps.iter().map(|gap| gap.first_offset..gap.end_offset);
     Ok(SharePartition {
         epoch: stored.epoch,
         end,
         unfinished: unfinished.collect::<Result<_, _>>()?,
         lost: stored.lost,
+        counted_gaps: gaps.filter(|gap| !gap.is_empty()).collect(),
         letters: stored.letters.map(letters).transpose()?,
     })
 }

@@ -38,9 +38,7 @@ impl SharePartitions {
         for effect in effects {
             match effect {
                 Effect::LogStart { at, offset } => {
-                    for key in self.mark_all_of(*at) {
-                        self.by_key.entry(key).and_modify(|share| share.trim(*offset));
-                    }
+                    self.change_all_of(*at, |share| share.trim(*offset));
                 }
                 Effect::Closed(at) => {
                     for key in self.mark_all_of(*at) {
@@ -59,6 +57,17 @@ impl SharePartitions {
             if share.letters.take().is_some() {
                 self.dirty.insert(key.clone());
             }
+        }
+    }
+
+    /// Changes every group's progress in a partition.
+    pub(crate) fn change_all_of(
+        &mut self,
+        at: TopicPartition,
+        change: impl Fn(&mut SharePartition),
+    ) {
+        for key in self.mark_all_of(at) {
+            self.by_key.entry(key).and_modify(&change);
         }
     }
 

@@ -3,11 +3,14 @@
 
 use std::ops::Range;
 
-use rangemap::RangeMap;
+use rangemap::{RangeMap, RangeSet};
 use waymark_node_base::mutants;
 
 use super::command::{LetterBatch, RangeOutcome, ShareChange, ShareStart, Unfinished};
 use crate::reply::Refusal;
+
+/// The most gaps that a row holds. Retention may count further ones a second time.
+const MOST_COUNTED_GAPS: usize = 64;
 
 /// One share group's progress in one partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,8 +21,10 @@ pub struct SharePartition {
     pub end: i64,
     /// The unfinished offsets below `end`. Only dead ones can lie below the log start.
     pub unfinished: RangeMap<i64, Unfinished>,
-    /// The offsets that retention removed before they were finished.
+    /// The offsets that retention or an accepted loss removed before they were finished.
     pub lost: i64,
+    /// The gaps of repairs that `lost` already includes.
+    pub(crate) counted_gaps: RangeSet<i64>,
     /// The latest batch of dead letters.
     pub letters: Option<LetterBatch>,
 }
@@ -148,13 +153,36 @@ impl SharePartition {
         Ok(())
     }
 
+    /// Counts the offsets of a range that the group can no longer get.
+    pub(crate) fn count_lost(&mut self, offsets: &Range<i64>) {
+        let mut awaited = self.deliverable_in(offsets);
+        awaited.push(self.end.max(offsets.start)..offsets.end);
+        for range in awaited.iter().filter(|range| !range.is_empty()) {
+            for new in self.counted_gaps.gaps(range) {
+                self.lost = self.lost.saturating_add(new.end - new.start);
+            }
+        }
+    }
+
+    /// Counts what a repair has given up. Only a fetch finishes those offsets, since moving `end`
+    /// past them would lift the limit of unfinished records.
+    pub(crate) fn follow_repair(&mut self, gaps: &[Range<i64>]) {
+        let start = self.start().offset;
+        for gap in gaps.iter().filter(|gap| !gap.is_empty() && gap.end > start) {
+            self.count_lost(gap);
+            if self.counted_gaps.len() < MOST_COUNTED_GAPS {
+                self.counted_gaps.insert(gap.clone());
+            }
+        }
+    }
+
     /// Gives up what retention has removed. A dead record still gets its letter.
     pub(super) fn trim(&mut self, log_start: i64) {
+        self.count_lost(&(i64::MIN..log_start));
         for range in self.deliverable_in(&(i64::MIN..log_start)) {
-            self.lost += range.end - range.start;
             self.unfinished.remove(range);
         }
-        self.lost += (log_start - self.end).max(0);
+        self.counted_gaps.remove(i64::MIN..log_start.max(0));
         self.end = self.end.max(log_start);
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
                 revision,
                 bundle,
                 records_end: (compaction_revision == 0).then_some(bundle.base_offset),
-                lost: (compaction_revision < 2).then_some((bundle.base_offset, 3)),
+                lost: Vec::from_iter((compaction_revision < 2).then_some(bundle.base_offset..3)),
             },
             4 => TieringStep::MarkDamage {
                 generation: bundle.bytes % 32,

@@ -107,7 +107,7 @@ pub struct TieringEntry {
 }
 
 /// The changes to a partition's tiers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TieringStep {
     /// Ends the active segment, if it holds an offset below this one.
     SealSegment {
@@ -151,8 +151,8 @@ pub enum TieringStep {
         bundle: Bundle,
         /// The offset after its last record, if a marker stands in for those that followed.
         records_end: Option<i64>,
-        /// The first lost offset, and the one after the last.
-        lost: Option<(i64, i64)>,
+        /// The lost offsets, in their order.
+        lost: Vec<Range<i64>>,
     },
 }
 

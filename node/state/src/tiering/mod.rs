@@ -202,10 +202,10 @@ impl Partition {
     }
 
     /// Applies the step of the entry at `index`. A refused step changes nothing.
-    pub(super) fn change_tiers(&mut self, step: TieringStep, index: u64) -> Result<(), Refusal> {
+    pub(super) fn change_tiers(&mut self, step: &TieringStep, index: u64) -> Result<(), Refusal> {
         let (log_start, sealed_end) = (self.log_start, self.sealed_end());
         let remote = self.remote.as_mut().ok_or(Refusal::Outdated)?;
-        match step {
+        match *step {
             TieringStep::Fence => remote.revise(),
             _ if self.settings.tiering.is_none() => return Err(Refusal::Outdated),
             TieringStep::SealSegment { below } if sealed_end < below => self.segment.bytes = 0,
@@ -242,12 +242,12 @@ impl Partition {
                 }
                 remote.damaged = remote.marked(base_offset..next_offset, is_damaged);
             }
-            TieringStep::RepairBundle { revision, bundle, records_end, lost } => {
+            TieringStep::RepairBundle { revision, bundle, records_end, ref lost } => {
                 remote.check_revision(revision)?;
                 let replaced = remote.covered_by(&bundle).ok_or(Refusal::Outdated)?;
                 remote.forget_damage(replaced.clone());
                 remote.replace(replaced, Bundle { generation: index, ..bundle });
-                remote.give_up(lost.map_or(0..0, |(start, end)| start..end));
+                lost.iter().for_each(|gap| remote.give_up(gap.clone()));
                 self.follow_repair(records_end.map(|end| end..bundle.next_offset));
             }
         }

@@ -9,6 +9,7 @@ use crate::command::{CatalogCommand, Command, LogStartRise, Produce, ProduceItem
 use crate::compaction::{CompactionEntry, CompactionStep, RewrittenBatch};
 use crate::feature::Features;
 use crate::mirror::{MirrorChange, MirrorSource};
+use crate::share::{ShareEntry, ShareKey, ShareOpening, ShareStart};
 use crate::tests::arbitrary::{bootstrap, pool, topic};
 use crate::topic_config::TopicConfig;
 use crate::{Effect, EntryAt, Reply, SequenceRule, ShardState};
@@ -342,7 +343,7 @@ fn a_repair_ends_the_damage_of_its_bundle_and_outdates_late_entries() {
         revision,
         bundle,
         records_end: None,
-        lost: Some((12, 14)),
+        lost: vec![12..13, 15..16],
     };
     assert_eq!(log.step(repair(bundle(10, 20))), OUTDATED);
     assert_eq!(log.step(repair(bundle(10, 30))), Reply::Done);
@@ -350,5 +351,27 @@ fn a_repair_ends_the_damage_of_its_bundle_and_outdates_late_entries() {
     assert_eq!(log.mark(generation, 10..20, true), OUTDATED);
     assert_eq!(log.damaged(), [(0, 10)]);
     assert_ne!(log.compaction_revision(), compaction_revision);
-    assert_eq!(Vec::from_iter(log.remote().given_up.clone().into_iter().flatten()), [12, 13]);
+    assert_eq!(Vec::from_iter(log.remote().given_up.clone().into_iter().flatten()), [12, 15]);
+}
+
+#[test]
+fn a_queue_counts_each_unfinished_job_that_a_repair_gives_up_once() {
+    let (mut log, _) = Log::with_two_bundles();
+    let key = ShareKey { at: log.at, group: "workers".into() };
+    let start = Some(ShareStart { epoch: 1, offset: 13 });
+    let opening = ShareOpening { key: key.clone(), dropped_epoch: None, start };
+    log.apply(Command::Share(ShareEntry::Open(vec![opening])));
+    for _ in 0..2 {
+        let repair = TieringStep::RepairBundle {
+            revision: log.remote().revision,
+            bundle: bundle(10, 30),
+            records_end: None,
+            lost: vec![10..15, 20..24],
+        };
+        assert_eq!(log.step(repair), Reply::Done);
+        assert_eq!(log.state.share_partition(&key).unwrap().lost, 2 + 4);
+    }
+    let items = vec![LogStartRise { at: log.at, to: 30, floor_seen: None }];
+    log.apply(Command::AdvanceLogStart { items });
+    assert_eq!(log.state.share_partition(&key).unwrap().lost, 30 - 13);
 }

@@ -17,6 +17,8 @@ impl ShardState {
     /// Gives up the records of some offsets, and returns the batches that stand in for them. Call
     /// it for a partition's highest gap first.
     pub fn leave_gap(&mut self, at: TopicPartition, gap: &Range<i64>) -> Vec<Bytes> {
+        // The rows do not remember the gap, because the backup may lack the feature of repairs.
+        self.shares.change_all_of(at, |share| share.count_lost(gap));
         let partition = self.partitions.by_id.get_mut(&at);
         partition.map(|partition| partition.leave_gap(gap)).unwrap_or_default()
     }
