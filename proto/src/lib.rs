@@ -7,6 +7,8 @@ pub mod environment;
 pub mod failure;
 #[cfg(test)]
 mod fuzz;
+#[doc(hidden)]
+pub mod http_client;
 pub mod ids;
 pub mod local_path;
 pub mod mirror;

@@ -4,17 +4,19 @@
 use std::path::Path;
 use std::pin::Pin;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use waymark_proto::transport::Dial;
+use waymark_proto::http_client::{HttpDialer, ProxySettings};
+use waymark_proto::transport::{Dial, TcpDial};
 
 use super::call::{global_options, with_options};
 use super::output::{rendered, table};
 use super::{Exit, Failure, GlobalOptions, OutputFormat, profile, run_to_end};
 use crate::admin::words::span;
 use crate::client::Client;
-use crate::config::dial_for_any_protocol;
+use crate::config::{dial_for_any_protocol, read_tls, security_among};
 
 /// The environment of a subcommand that the binary implements.
 #[derive(Debug)]
@@ -89,6 +91,20 @@ impl HostCommand {
     #[must_use]
     pub fn kafka_dial(settings: &[(String, String)]) -> Option<Box<dyn Dial>> {
         dial_for_any_protocol(settings)
+    }
+
+    /// Returns a dialler for HTTP with the TLS of these settings, and the environment's proxy.
+    ///
+    /// # Errors
+    /// If a setting is invalid, or one of their files cannot be read.
+    #[doc(hidden)]
+    pub fn http_dialer(settings: &[(String, String)]) -> Result<HttpDialer, Failure> {
+        let proxy = ProxySettings::from_environment().map_err(Failure::unusable)?;
+        let security = security_among(settings)
+            .map_err(|_| Failure::unusable("the profile's settings of TLS cannot be used"))?;
+        let tls = security.as_ref().map(read_tls).transpose();
+        let tls = tls.map_err(|error| Failure::new(Exit::Unreachable, error.to_string()))?;
+        Ok(HttpDialer::new(Arc::new(TcpDial), tls, proxy))
     }
 
     /// Renders a table, and escapes its cells.

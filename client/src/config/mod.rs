@@ -21,6 +21,8 @@ pub use consumer::{Assignor, AutoCommit, CommitAfter, ConsumerConfig, OffsetRese
 pub use consumer_keys::CONSUMER_KEYS;
 pub use key::{ConfigError, Key, Value, ValueType};
 pub use producer::{Acks, Compression, PRODUCER_KEYS, ProducerConfig};
+#[cfg(feature = "cli")]
+pub(crate) use secure_dial::read_tls;
 pub use security::{SECURITY_KEYS, Security};
 use unsupported::Unsupported;
 
@@ -75,6 +77,18 @@ where
     })
 }
 
+/// Reads the settings of security, and ignores all others. `None` stands for plaintext.
+#[cfg(feature = "cli")]
+pub(crate) fn security_among(pairs: &[(String, String)]) -> Result<Option<Security>, ConfigError> {
+    let mut security = Security::default();
+    for (name, text) in pairs {
+        if let Some(key) = SECURITY_KEYS.iter().find(|key| key.name == name) {
+            key.apply(&mut security, text)?;
+        }
+    }
+    security.checked()
+}
+
 /// Returns a dialler with the TLS of these settings that expects no HTTP/2 at the other end, or
 /// `None` if they are invalid.
 #[cfg(feature = "cli")]
@@ -83,13 +97,7 @@ pub(crate) fn dial_for_any_protocol(
 ) -> Option<Box<dyn waymark_proto::transport::Dial>> {
     use waymark_proto::transport::TcpDial;
 
-    let mut security = Security::default();
-    for (name, text) in pairs {
-        if let Some(key) = SECURITY_KEYS.iter().find(|key| key.name == name) {
-            key.apply(&mut security, text).ok()?;
-        }
-    }
-    let Some(security) = security.checked().ok()? else { return Some(Box::new(TcpDial)) };
+    let Some(security) = security_among(pairs).ok()? else { return Some(Box::new(TcpDial)) };
     let mut dial = secure_dial::SecureDial::new(security, std::sync::Arc::new(TcpDial));
     dial.expects_http2 = false;
     Some(Box::new(dial))

@@ -38,13 +38,18 @@ pub(super) struct SecureDial {
     pub(super) expects_http2: bool,
 }
 
-fn read(settings: &Security) -> Result<Loaded, TlsError> {
+/// Reads the files of the CAs and of the client's certificate.
+pub(crate) fn read_tls(settings: &Security) -> Result<rustls::ClientConfig, TlsError> {
     let roots = settings.ca.as_deref().map_or_else(|| Ok(tls::system_roots()), tls::read_roots)?;
     let files = settings.certificate.as_deref().zip(settings.key.as_deref());
     let identity =
         files.map(|(certificate, key)| tls::read_key_pair(certificate, key)).transpose()?;
+    Ok(tls::client_config(roots, identity.map(Arc::new)))
+}
+
+fn read(settings: &Security) -> Result<Loaded, TlsError> {
+    let tls = Arc::new(read_tls(settings)?);
     let token = settings.token_file.as_deref().map(tls::read_token).transpose()?;
-    let tls = Arc::new(tls::client_config(roots, identity.map(Arc::new)));
     Ok(Loaded { tls, token, read_at: Instant::now() })
 }
 

@@ -52,7 +52,7 @@ impl OidcProvider {
         settings.check()?;
         let issuer = &settings.issuer;
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-        let (status, document) = send(&url, None, settings.ca_file.as_deref()).await?;
+        let (status, document) = send(&url, None, settings).await?;
         let why = match document["issuer"].as_str().filter(|_| status.is_success()) {
             Some(named) if named == issuer => {
                 return Ok(Self { settings: settings.clone(), document });
@@ -114,7 +114,7 @@ impl OidcProvider {
             None => form.extend(fields(&[("client_id", id)])),
         }
         let posted = PostedForm { body: encoded(&form), authorization };
-        let (status, answer) = send(url, Some(posted), self.settings.ca_file.as_deref()).await?;
+        let (status, answer) = send(url, Some(posted), &self.settings).await?;
         if let Some(code) = answer["error"].as_str() {
             let secrets = form.iter().filter(|(name, _)| SECRET_FIELDS.contains(&name.as_str()));
             let secrets = secrets.map(|(_, value)| value.as_str()).chain(secret);

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use http::Uri;
+use waymark_proto::http_client::ProxySettings;
 use waymark_proto::secret::Secret;
 use waymark_proto::tls::read_token;
 
@@ -40,6 +41,8 @@ pub struct OidcSettings {
     pub scope: String,
     /// Further parameters of a login, as in a URL's query.
     pub parameters: String,
+    /// The proxy through which the provider is reached.
+    pub proxy: ProxySettings,
 }
 
 /// Returns whether a URL is HTTPS, or HTTP that stays on this machine.

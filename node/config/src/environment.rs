@@ -2,8 +2,8 @@
 //! into every container, which have our prefix if a service is named like `waymark-node`.
 
 use super::{
-    AuthSection, ConfigError, Section as _, Setting, TlsSection, is_section, present_name,
-    unknown_section,
+    AuthSection, ConfigError, ProxySection, Section as _, Setting, TlsSection, is_section,
+    present_name, unknown_section,
 };
 
 /// The prefix of variables that hold settings.
@@ -37,13 +37,14 @@ pub(super) fn override_from(
     Ok(())
 }
 
-/// Returns whether a variable counts as a setting, be it an unknown one. Releases without `[tls]`
-/// and `[auth]` ignored their variables, so there only the real settings count.
+/// Returns whether a variable counts as a setting, be it an unknown one. Releases without `[tls]`,
+/// `[auth]` and `[proxy]` ignored their variables, so there only the real settings count.
 pub(super) fn is_read(section: &str, key: &str) -> bool {
     let has_key = |settings: Vec<Setting>| settings.iter().any(|setting| setting.key == key);
     match section {
         TlsSection::NAME => has_key(TlsSection::settings()),
         AuthSection::NAME => has_key(AuthSection::settings()),
+        ProxySection::NAME => has_key(ProxySection::settings()),
         _ => is_section(section),
     }
 }

@@ -22,6 +22,7 @@ mod listed_nodes;
 mod malformed;
 mod open_files;
 mod page;
+mod proxy;
 mod registry;
 mod section;
 mod sections;
@@ -42,6 +43,8 @@ use listed_nodes::{NODES, read_nodes};
 pub use malformed::MalformedAddress;
 pub use open_files::OpenFiles;
 pub use page::commented_defaults;
+use proxy::without_credentials;
+pub use proxy::{ProxySection, ProxyUrl};
 pub use registry::RegistrySection;
 use section::Section;
 pub use section::Setting;
@@ -149,6 +152,8 @@ pub struct Config {
     pub compaction: CompactionSection,
     /// `[bucket]`.
     pub bucket: BucketSection,
+    /// `[proxy]`.
+    pub proxy: ProxySection,
     /// `[transaction]`.
     pub transaction: TransactionSection,
     /// `[registry]`.
@@ -177,6 +182,7 @@ macro_rules! each_section {
         $do!(broker: BrokerSection);
         $do!(compaction: CompactionSection);
         $do!(bucket: BucketSection);
+        $do!(proxy: ProxySection);
         $do!(transaction: TransactionSection);
         $do!(registry: RegistrySection);
         $do!(metrics: MetricsSection);
@@ -211,9 +217,9 @@ impl Config {
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<(Self, Vec<String>), ConfigError> {
         let environment: Vec<(String, String)> = environment.into_iter().collect();
-        let mut file: toml::Table = text
-            .parse()
-            .map_err(|error: toml::de::Error| ConfigError::Syntax(error.to_string()))?;
+        let mut file: toml::Table = text.parse().map_err(|error: toml::de::Error| {
+            ConfigError::Syntax(without_credentials(&error.to_string()))
+        })?;
         rename_former_settings(&mut file)?;
         for (name, value) in &environment {
             environment::override_from(&mut file, name, value)?;
@@ -306,6 +312,7 @@ impl Config {
             return Err(ConfigError::Address(malformed));
         }
         self.bucket.check(&self.node.data).map_err(ConfigError::Contradiction)?;
+        self.proxy.checked().map_err(ConfigError::Contradiction)?;
         self.check_advertised()?;
         self.check_nodes()
     }

@@ -46,8 +46,9 @@ pub(super) fn policy(config: &Config, setting: TlsUse) -> ClientPolicy {
 /// Returns the source of the OIDC issuer's keys, if there is an issuer.
 pub(super) fn token_keys(config: &Config, env: &Env) -> Option<Arc<dyn KeySource>> {
     let (settings, dial) = (config.auth.clone(), Arc::clone(&env.dial));
+    let proxy = config.proxy.in_effect();
     let has_issuer = !settings.oidc_issuer.is_empty();
-    has_issuer.then(|| Arc::new(IssuerKeys { settings, dial, compute: env.compute }) as _)
+    has_issuer.then(|| Arc::new(IssuerKeys { settings, dial, proxy, compute: env.compute }) as _)
 }
 
 /// Returns the note of a node that other machines can reach without TLS or without ACLs.

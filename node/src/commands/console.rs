@@ -9,6 +9,7 @@ use waymark_client::cli::{HostCommand, OutputFormat, client_config, finish_renew
 use waymark_client::oidc::OidcSettings;
 use waymark_console::{Console, ConsoleError, ConsoleOptions, Credentials};
 use waymark_node::config::{AuthMode, Config, TlsUse, reached_from_here};
+use waymark_proto::http_client::ProxySettings;
 
 use super::{CommandFailure, process, run_async};
 
@@ -117,6 +118,9 @@ pub(super) fn run(
     }
     let may_move = arguments.listen.is_none();
     let mut options = arguments.into_options(client);
+    if let Some(sign_on) = &mut options.sign_on {
+        sign_on.proxy = ProxySettings::from_environment().map_err(CommandFailure)?;
+    }
     let started = match Console::start(options.clone()) {
         Err(ConsoleError::Listen(_)) if may_move => {
             "127.0.0.1:0".clone_into(&mut options.address);
@@ -206,6 +210,7 @@ fn sign_on_of(config: &Config) -> Option<OidcSettings> {
         (file(&section.oidc_client_secret_file), file(&auth.oidc_ca_file));
     (settings.scope, settings.parameters) =
         (section.oidc_scope.clone(), section.oidc_parameters.clone());
+    settings.proxy = config.proxy.in_effect();
     Some(settings).filter(|settings| !settings.client_id.is_empty())
 }
 

@@ -4,7 +4,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on must stop")]
 
-/// Reports a skipped check. Avoids `eprintln!`, whose output is only shown for failed tests.
+/// Reports a check that this machine does not permit, for CI's table. Avoids `eprintln!`, whose
+/// output is only shown for failed tests.
 macro_rules! skipped {
     ($($why:tt)*) => {{
         use std::io::Write as _;
@@ -55,6 +56,7 @@ mod operating;
 mod oracle;
 mod overload;
 mod portable_io;
+mod proxy;
 mod python;
 mod queues;
 mod raw_clients;

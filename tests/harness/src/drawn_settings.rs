@@ -126,6 +126,7 @@ pub const TOPIC: [Drawn; 13] = [
 pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("auth", "the scenario `revocation` enforces ACLs; a simulation has no certificates or tokens"),
     ("console", "the console is a client beside the node, and browsers test it"),
+    ("proxy", "a simulation has no HTTP server: its bucket is in memory"),
     ("registry", "the simulation calls the registry over gRPC; the state's tests reach its limit"),
     ("tls", "TLS is not deterministic"),
     ("advertise.check_interval", "no simulated node has a wrong address, so none asks"),

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use waymark_proto::http_client::ProxySettings;
+
 use super::file::LoginFile;
 use crate::cli::exit::Failure;
 use crate::oidc::OidcSettings;
@@ -36,6 +38,7 @@ pub(super) fn take_login(pairs: &mut Vec<(String, String)>) -> Result<Option<Log
             }
         }
     }
+    settings.proxy = ProxySettings::from_environment().map_err(Failure::unusable)?;
     let checked = settings.check();
     checked.map_err(|error| Failure::unusable(format!("settings oidc.*: {error}")))?;
     if let Some((key, _)) = pairs.iter().find(|(key, _)| OTHER_CREDENTIALS.contains(&&**key)) {

@@ -19,7 +19,7 @@ use waymark_node_storage::bucket::{
     Bucket, BucketError, BucketErrorKind, ListedObject, OldVersion,
 };
 
-use super::failure::{BucketAction, ExchangeCause, diagnose, exchange_in};
+use super::failure::{BucketAction, ExchangeCause, diagnose, exchange_in, kind_of_proxy};
 use super::stores::{CloudStore, StoreSettings};
 
 /// With a second thread, a download need not wait until an upload is hashed.
@@ -151,6 +151,10 @@ impl CloudRequests {
     fn without_key(&self, error: &object_store::Error) -> BucketError {
         let failure = exchange_in(error);
         let kind = match failure.map(|failure| &failure.cause) {
+            Some(ExchangeCause::Proxy(cause)) => {
+                let why = format!("the cloud cannot be asked for the bucket's key: {cause}");
+                return BucketError::new(kind_of_proxy(cause), why);
+            }
             Some(ExchangeCause::Unreachable(_) | ExchangeCause::Broken) => {
                 BucketErrorKind::Unavailable
             }

@@ -13,19 +13,16 @@ use http::{HeaderValue, StatusCode, Uri, header};
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
-    HttpResponse, HttpService,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use object_store::{ClientConfigKey, ClientOptions};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::task::AbortOnDropHandle;
-use waymark_proto::tls::{TlsError, client_config, connect, read_roots, system_roots};
-use waymark_proto::transport::{BoxedIo, Dial};
+use waymark_proto::http_client::{HttpConnection, HttpDialer, ProxySettings};
+use waymark_proto::tls::{TlsError, client_config, read_roots, system_roots};
+use waymark_proto::transport::Dial;
 
 use super::failure::{ExchangeCause, ExchangeFailure, StoreRefusal};
 
@@ -43,40 +40,25 @@ const MOST_REFUSAL_BYTES: usize = 64 << 10;
 /// Makes the library's clients: one for the store, and one for the service that gives its keys.
 #[derive(Debug, Clone)]
 pub(super) struct StoreConnector {
-    dial: Arc<dyn Dial>,
-    tls: Arc<rustls::ClientConfig>,
+    dialer: HttpDialer,
 }
 
 impl StoreConnector {
     /// Reads the CAs of a file, or else those of the system.
-    pub(super) fn new(dial: Arc<dyn Dial>, ca_file: &str) -> Result<Self, TlsError> {
+    pub(super) fn new(
+        dial: Arc<dyn Dial>,
+        ca_file: &str,
+        proxy: ProxySettings,
+    ) -> Result<Self, TlsError> {
         let roots =
             if ca_file.is_empty() { system_roots() } else { read_roots(Path::new(ca_file))? };
-        let mut tls = client_config(roots, None);
-        tls.alpn_protocols.clear();
-        Ok(Self { dial, tls: Arc::new(tls) })
-    }
-
-    async fn open(&self, origin: &HttpOrigin) -> io::Result<StoreConnection> {
-        let mut stream = self.dial.connect(&origin.address()).await?;
-        if origin.is_secure {
-            stream =
-                BoxedIo::new(connect(Arc::clone(&self.tls), &origin.host, stream).await?, None);
-        }
-        let (sender, connection) =
-            handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        Ok(StoreConnection {
-            origin: origin.clone(),
-            sender,
-            last_used: Instant::now(),
-            _serving: AbortOnDropHandle::new(tokio::spawn(connection)),
-        })
+        Ok(Self { dialer: HttpDialer::new(dial, Some(client_config(roots, None)), proxy) })
     }
 
     pub(super) fn client(&self, options: &ClientOptions) -> HttpClient {
         let allows_http = options.get_config_value(&ClientConfigKey::AllowHttp);
         HttpClient::new(ConnectionPool {
-            connector: self.clone(),
+            dialer: self.dialer.clone(),
             allows_plaintext: allows_http.as_deref() == Some("true"),
             idle: Mutex::default(),
             exchanges: Semaphore::new(CONNECTIONS),
@@ -118,30 +100,33 @@ impl HttpOrigin {
     }
 }
 
-/// An open connection. Dropping it closes it, also in the middle of an exchange.
 #[derive(Debug)]
-struct StoreConnection {
+struct IdleConnection {
     origin: HttpOrigin,
-    sender: SendRequest<HttpRequestBody>,
+    connection: HttpConnection,
     last_used: Instant,
-    _serving: AbortOnDropHandle<hyper::Result<()>>,
 }
 
 #[derive(Debug)]
 struct ConnectionPool {
-    connector: StoreConnector,
+    dialer: HttpDialer,
     allows_plaintext: bool,
     /// The most recently used one is last.
-    idle: Mutex<Vec<StoreConnection>>,
+    idle: Mutex<Vec<IdleConnection>>,
     exchanges: Semaphore,
 }
 
 #[async_trait]
 impl HttpService for ConnectionPool {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let origin = HttpOrigin::of(request.uri());
+        let url = request.uri().clone();
+        let origin = HttpOrigin::of(&url);
         self.with_retries(&origin, request).await.map_err(|cause| {
-            let failure = ExchangeFailure { address: origin.address(), cause };
+            let mut address = origin.address();
+            if !matches!(cause, ExchangeCause::Proxy(_)) {
+                address += &self.dialer.proxy().route_to(&url);
+            }
+            let failure = ExchangeFailure { address, cause };
             HttpError::new(HttpErrorKind::Unknown, failure)
         })
     }
@@ -156,12 +141,9 @@ impl ConnectionPool {
         if !origin.is_secure && !self.allows_plaintext {
             return Err(ExchangeCause::NeedsTls);
         }
-        let path = request.uri().path_and_query().cloned();
-        *request.uri_mut() = path.map(Uri::from).unwrap_or_default();
         let headers = request.headers_mut();
         let host = HeaderValue::try_from(origin.host_header());
         headers.insert(header::HOST, host.map_err(|_| ExchangeCause::NoStore)?);
-        headers.insert(header::USER_AGENT, HeaderValue::from_static("waymark"));
         // A second attempt could find the object of the first, and take it for somebody else's.
         let conditions = ["if-none-match", "x-goog-if-generation-match"];
         let is_conditional = conditions.into_iter().any(|name| headers.contains_key(name));
@@ -172,6 +154,7 @@ impl ConnectionPool {
             let may_repeat = match &outcome {
                 Err(ExchangeCause::Unreachable(_)) => true,
                 Err(ExchangeCause::Broken) => !is_conditional,
+                Err(ExchangeCause::Proxy(failure)) => failure.is_temporary() && !is_conditional,
                 Err(ExchangeCause::Refused(refusal)) => {
                     matches!(refusal.status.as_u16(), 408 | 429 | 500 | 502..=504)
                         && !is_conditional
@@ -195,20 +178,22 @@ impl ConnectionPool {
         let mut connection = match self.take_idle(origin).filter(|_| reuses) {
             Some(connection) => connection,
             None => {
-                let opened = timeout(CONNECT_WITHIN, self.connector.open(origin)).await;
+                let opened = timeout(CONNECT_WITHIN, self.dialer.open(request.uri())).await;
                 let opened = opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
                 opened.map_err(|error| ExchangeCause::of_connecting(&error))?
             }
         };
         let has_query = request.uri().query().is_some();
-        connection.sender.ready().await.map_err(|error| broken(&error))?;
-        let response = connection.sender.send_request(request).await;
-        let (head, body) = response.map_err(|error| broken(&error))?.into_parts();
+        let request = request.map(|body| body.map_err(io::Error::other).boxed());
+        let response = connection.send(request).await;
+        let (head, body) =
+            response.map_err(|error| ExchangeCause::of_sending(&error))?.into_parts();
         let is_success = head.status.is_success();
         let body = read_body(body, if is_success { MOST_BYTES } else { MOST_REFUSAL_BYTES }).await;
         if body.is_ok() && (is_success || head.status == StatusCode::NOT_FOUND) {
-            connection.last_used = Instant::now();
-            self.idle.lock().push(connection);
+            let idle =
+                IdleConnection { origin: origin.clone(), connection, last_used: Instant::now() };
+            self.idle.lock().push(idle);
         }
         let begins = |name: &str, start: &[u8]| {
             head.headers.get(name).is_some_and(|value| value.as_bytes().starts_with(start))
@@ -225,11 +210,11 @@ impl ConnectionPool {
         }
     }
 
-    fn take_idle(&self, origin: &HttpOrigin) -> Option<StoreConnection> {
+    fn take_idle(&self, origin: &HttpOrigin) -> Option<HttpConnection> {
         let mut idle = self.idle.lock();
-        idle.retain(|open| !open.sender.is_closed() && open.last_used.elapsed() < IDLE_FOR);
+        idle.retain(|open| !open.connection.is_closed() && open.last_used.elapsed() < IDLE_FOR);
         let newest = idle.iter().rposition(|open| open.origin == *origin)?;
-        Some(idle.remove(newest))
+        Some(idle.remove(newest).connection)
     }
 }
 

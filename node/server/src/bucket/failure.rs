@@ -9,6 +9,7 @@ use http::StatusCode;
 use http::response::Parts;
 use waymark_node_config::Cloud;
 use waymark_node_storage::bucket::BucketErrorKind as Kind;
+use waymark_proto::http_client::ProxyError;
 use waymark_proto::tls::TlsError;
 
 /// What a request does.
@@ -75,6 +76,8 @@ pub(super) struct ExchangeFailure {
 pub(super) enum ExchangeCause {
     #[error("cannot be reached ({0})")]
     Unreachable(String),
+    #[error("cannot be reached, because {0}")]
+    Proxy(ProxyError),
     #[error("has broken off the connection")]
     Broken,
     #[error("does not speak TLS")]
@@ -94,6 +97,9 @@ pub(super) enum ExchangeCause {
 impl ExchangeCause {
     /// Explains a failure to connect.
     pub(super) fn of_connecting(error: &io::Error) -> Self {
+        if let Some(failure) = ProxyError::within(error) {
+            return Self::Proxy(failure.clone());
+        }
         match TlsError::within(error) {
             Some(tls) if tls.is_plaintext_answer() => Self::NoTls,
             // The sentence is about a node, and ends with a cure for nodes.
@@ -104,6 +110,20 @@ impl ExchangeCause {
             None => Self::Unreachable(error.to_string()),
         }
     }
+
+    /// Explains a request that has got no answer from the server.
+    pub(super) fn of_sending(error: &io::Error) -> Self {
+        match ProxyError::within(error) {
+            Some(failure) => Self::Proxy(failure.clone()),
+            None if error.kind() == io::ErrorKind::InvalidData => Self::NoStore,
+            None => Self::Broken,
+        }
+    }
+}
+
+/// Returns the class of a proxy's failure, which says nothing about a key or an object.
+pub(super) fn kind_of_proxy(failure: &ProxyError) -> Kind {
+    if failure.is_temporary() { Kind::Unavailable } else { Kind::Misconfigured }
 }
 
 /// Returns a code or a region, unless the text is too odd to be one.
@@ -206,6 +226,7 @@ pub(super) fn diagnose(
             let (kind, advice) = refusal.diagnose(action, cloud);
             return (kind, format!("{failure}: {advice}"));
         }
+        ExchangeCause::Proxy(cause) => return (kind_of_proxy(cause), failure.to_string()),
         ExchangeCause::Unreachable(_) | ExchangeCause::Broken => {
             (Kind::Unavailable, "check that the store runs, the network, and bucket.endpoint")
         }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `cloud` | the requests of the trait `Bucket`, on threads of their own |
 //! | `stores` | each cloud's server, and where its keys come from |
-//! | `connections` | HTTP and TLS, idle connections, and retries |
+//! | `connections` | idle connections, the limits of answers, and retries |
 //! | `versions` | the versions that S3 keeps of deleted objects |
 //! | `failure` | why an exchange has failed, without any secret, and what cures it |
 
@@ -18,7 +18,7 @@ mod versions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use waymark_node_config::{BucketLocation, BucketSection, Config};
+use waymark_node_config::{BucketLocation, Config};
 use waymark_node_storage::bucket::{Bucket, BucketError, BucketErrorKind, FolderBucket};
 use waymark_proto::transport::{Dial, TcpDial};
 
@@ -34,7 +34,7 @@ pub fn open_bucket(config: &Config) -> Result<Option<Arc<dyn Bucket>>, BucketErr
     let variables = std::env::vars_os().filter_map(|(name, value)| {
         Some((name.into_string().ok()?, value.to_string_lossy().into_owned()))
     });
-    open_bucket_with(&config.bucket, variables.collect(), Arc::new(TcpDial))
+    open_bucket_with(config, variables.collect(), Arc::new(TcpDial))
 }
 
 /// Like [`open_bucket`], with these variables and this way to the network.
@@ -42,16 +42,18 @@ pub fn open_bucket(config: &Config) -> Result<Option<Arc<dyn Bucket>>, BucketErr
 /// # Errors
 /// As [`open_bucket`].
 pub fn open_bucket_with(
-    settings: &BucketSection,
+    config: &Config,
     variables: BTreeMap<String, String>,
     dial: Arc<dyn Dial>,
 ) -> Result<Option<Arc<dyn Bucket>>, BucketError> {
     let malformed = |why| BucketError::new(BucketErrorKind::Misconfigured, why);
-    Ok(match settings.location().map_err(malformed)? {
+    Ok(match config.bucket.location().map_err(malformed)? {
         None => None,
         Some(BucketLocation::Folder(root)) => Some(Arc::new(FolderBucket::new(root))),
         Some(BucketLocation::Cloud { cloud, name, prefix }) => {
-            let store = StoreSettings { cloud, name, section: settings.clone(), variables, dial };
+            let section = config.bucket.clone();
+            let proxy = config.proxy.in_effect();
+            let store = StoreSettings { cloud, name, section, variables, dial, proxy };
             Some(Arc::new(CloudBucket::start(store, prefix)?))
         }
     })

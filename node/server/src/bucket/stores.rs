@@ -11,6 +11,7 @@ use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
 use waymark_node_config::{BucketSection, Cloud, endpoint_flaw};
 use waymark_node_storage::bucket::{BucketError, BucketErrorKind};
+use waymark_proto::http_client::ProxySettings;
 use waymark_proto::transport::Dial;
 
 use super::connections::StoreConnector;
@@ -76,6 +77,7 @@ pub(super) struct StoreSettings {
     pub(super) section: BucketSection,
     pub(super) variables: BTreeMap<String, String>,
     pub(super) dial: Arc<dyn Dial>,
+    pub(super) proxy: ProxySettings,
 }
 
 fn misconfigured(why: impl Into<String>) -> BucketError {
@@ -111,7 +113,8 @@ impl StoreSettings {
 
     /// Builds the client. Reads the files of CAs and keys, and sends nothing.
     pub(super) fn build(&self) -> Result<CloudStore, BucketError> {
-        let connector = StoreConnector::new(Arc::clone(&self.dial), &self.section.ca_file);
+        let connector =
+            StoreConnector::new(Arc::clone(&self.dial), &self.section.ca_file, self.proxy.clone());
         let connector = connector.map_err(|error| {
             misconfigured(format!("correct bucket.ca_file: {}", error.message()))
         })?;

@@ -1,29 +1,26 @@
 //! Reads another registry over Confluent's REST API. Follows no redirect.
 
-use std::error::Error;
+use std::io;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::{Request, StatusCode, Uri, header};
-use http_body_util::{BodyExt as _, Empty, Limited};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
-use waymark_client::Dial;
 use waymark_client::cli::{Exit, Failure, HostCommand};
+use waymark_proto::http_client::{HttpConnection, HttpDialer, ProxyError};
 
 /// The largest response, which may be a list of all subjects.
 const MOST_BYTES: usize = 32 << 20;
 
 pub(super) struct OtherRegistry {
     url: Uri,
-    dial: Box<dyn Dial>,
+    dialer: HttpDialer,
     authorization: Option<String>,
     patience: Duration,
-    connection: Option<SendRequest<Empty<Bytes>>>,
+    connection: Option<HttpConnection>,
 }
 
 /// Escapes a subject's name for a path.
@@ -60,9 +57,8 @@ impl OtherRegistry {
         of_tls.retain(|(key, _)| key.starts_with("ssl."));
         let protocol = if url.scheme_str() == Some("https") { "SSL" } else { "PLAINTEXT" };
         of_tls.push(("security.protocol".to_owned(), protocol.to_owned()));
-        let dial = HostCommand::kafka_dial(&of_tls)
-            .ok_or_else(|| unusable("the profile's settings of TLS cannot be used"))?;
-        Ok(Self { url, dial, authorization, patience, connection: None })
+        let dialer = HostCommand::http_dialer(&of_tls)?;
+        Ok(Self { url, dialer, authorization, patience, connection: None })
     }
 
     /// Returns what a path has, or `None` if it is not found.
@@ -71,8 +67,9 @@ impl OtherRegistry {
         path: &str,
     ) -> Result<Option<T>, Failure> {
         let (url, patience) = (self.url.clone(), self.patience);
+        let route = self.dialer.proxy().route_to(&url);
         let failed = |exit, why: String| {
-            HostCommand::failure(exit, format!("the registry at {url}: GET {path}: {why}"))
+            HostCommand::failure(exit, format!("the registry at {url}{route}: GET {path}: {why}"))
         };
         let attempts = async {
             match self.exchange(path).await {
@@ -82,11 +79,12 @@ impl OtherRegistry {
             }
         };
         let answered = timeout(patience, attempts).await.unwrap_or_else(|late| Err(late.into()));
-        let (status, body) = answered.map_err(|why| {
-            failed(
+        let (status, body) = answered.map_err(|why| match ProxyError::within(&why) {
+            Some(_) => HostCommand::failure(Exit::Unreachable, why.to_string()),
+            None => failed(
                 Exit::Unreachable,
                 format!("{why}. Check the URL, and whether it has http or https"),
-            )
+            ),
         })?;
         match status {
             StatusCode::NOT_FOUND => Ok(None),
@@ -103,35 +101,18 @@ impl OtherRegistry {
         }
     }
 
-    async fn exchange(&mut self, path: &str) -> Result<(StatusCode, Bytes), Box<dyn Error>> {
-        let mut sender = match self.connection.take() {
-            Some(sender) => sender,
-            None => self.connect().await?,
+    async fn exchange(&mut self, path: &str) -> io::Result<(StatusCode, Bytes)> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => self.dialer.open(&self.url).await?,
         };
-        let mut request = Request::get(format!("{}{path}", self.url.path().trim_end_matches('/')))
-            .header(header::HOST, self.url.authority().map_or("", |authority| authority.as_str()))
-            .header(header::USER_AGENT, "waymark");
+        let mut request = Request::get(format!("{}{path}", self.url.path().trim_end_matches('/')));
         if let Some(authorization) = &self.authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }
-        sender.ready().await?;
-        let (head, body) = sender.send_request(request.body(Empty::new())?).await?.into_parts();
-        let body = Limited::new(body, MOST_BYTES).collect().await.map_err(|why| why.to_string())?;
-        self.connection = Some(sender);
-        Ok((head.status, body.to_bytes()))
-    }
-
-    async fn connect(&self) -> Result<SendRequest<Empty<Bytes>>, Box<dyn Error>> {
-        let usual = if self.url.scheme_str() == Some("https") { 443 } else { 80 };
-        let address = format!(
-            "{}:{}",
-            self.url.host().unwrap_or_default(),
-            self.url.port_u16().unwrap_or(usual)
-        );
-        self.dial.prepare().await?;
-        let (sender, connection) =
-            handshake(TokioIo::new(self.dial.connect(&address).await?)).await?;
-        tokio::spawn(connection);
-        Ok(sender)
+        let request = request.body(Bytes::new()).map_err(io::Error::other)?;
+        let answer = connection.fetch(request, MOST_BYTES).await?;
+        self.connection = Some(connection);
+        Ok(answer)
     }
 }

@@ -13,10 +13,10 @@ use waymark_proto::tls::read_certificates;
 use crate::cluster::Program;
 
 /// The folder of a CA that has issued certificates to the nodes 1 to 3 and to `admin`.
-pub(super) struct Certificates(TempDir);
+pub(crate) struct Certificates(TempDir);
 
 impl Certificates {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let new = Self(TempDir::new().unwrap());
         for words in ["init", "node 2", "node 3"] {
             new.run(words);
@@ -25,7 +25,7 @@ impl Certificates {
     }
 
     /// Runs `waymark cert` on this folder.
-    pub(super) fn run(&self, words: &str) {
+    pub(crate) fn run(&self, words: &str) {
         let mut words = words.split(' ');
         let mut command = Command::new(Program::Current.path());
         command.arg("cert").args(words.next()).arg(self.0.path()).args(words);
@@ -33,18 +33,18 @@ impl Certificates {
         assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
     }
 
-    pub(super) fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
     /// Returns the DNS name by which a certificate names a node of this cluster.
-    pub(super) fn name_of_node(&self, node: &str) -> String {
+    pub(crate) fn name_of_node(&self, node: &str) -> String {
         let first = read_certificates(&self.path("node-1/tls.crt")).unwrap();
         Certificate::read(&first[0]).unwrap().hosts[0].replace("node-1", node)
     }
 
     /// Issues a certificate for both ends of a connection, and returns its folder.
-    pub(super) fn issue(
+    pub(crate) fn issue(
         &self,
         name: &str,
         hosts: &[&str],
@@ -73,21 +73,21 @@ impl Certificates {
     }
 
     /// Returns the settings of a client that has no credential.
-    pub(super) fn anonymous(&self) -> Security {
+    pub(crate) fn anonymous(&self) -> Security {
         Security::tls().ca_file(self.path("ca.crt"))
     }
 
     /// Returns the settings of a client with the certificate in a folder.
-    pub(super) fn holding(&self, folder: &Path) -> Security {
+    pub(crate) fn holding(&self, folder: &Path) -> Security {
         self.anonymous().certificate(folder.join("tls.crt"), folder.join("tls.key"))
     }
 
-    pub(super) fn admin(&self) -> PathBuf {
+    pub(crate) fn admin(&self) -> PathBuf {
         self.path("user-admin")
     }
 
     /// Issues a user's certificate, and returns its folder.
-    pub(super) fn user(&self, name: &str) -> PathBuf {
+    pub(crate) fn user(&self, name: &str) -> PathBuf {
         self.issue(name, &[], |_| {})
     }
 }

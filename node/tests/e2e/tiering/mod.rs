@@ -8,7 +8,7 @@ mod mishaps;
 mod refusals;
 mod s3;
 mod s3_server;
-mod scripted_store;
+pub(crate) mod scripted_store;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -134,5 +134,5 @@ fn open(bucket: &str, variables: &[(&str, &str)], server: &str) -> Arc<dyn Bucke
     let variables: BTreeMap<_, _> =
         variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let dial = Arc::new(OnlyTo(server.to_owned()));
-    open_bucket_with(&config.bucket, variables, dial).unwrap().unwrap()
+    open_bucket_with(&config, variables, dial).unwrap().unwrap()
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 /// In a script: closes the connection without an answer.
-pub(super) const HANG_UP: &str = "";
+pub(crate) const HANG_UP: &str = "";
 
 #[derive(Default)]
 struct Exchanges {
@@ -21,19 +21,19 @@ struct Exchanges {
 }
 
 /// Serves until the tests end.
-pub(super) struct ScriptedStore {
-    pub(super) address: String,
+pub(crate) struct ScriptedStore {
+    pub(crate) address: String,
     exchanges: Arc<Mutex<Exchanges>>,
 }
 
 /// Returns an answer. Each of the headers ends its line.
-pub(super) fn answer(status: u16, headers: &str, body: &str) -> String {
+pub(crate) fn answer(status: u16, headers: &str, body: &str) -> String {
     format!("HTTP/1.1 {status} \r\ncontent-length: {}\r\n{headers}\r\n{body}", body.len())
 }
 
 impl ScriptedStore {
     #[allow(clippy::disallowed_methods, reason = "rustls alone serves only blocking streams")]
-    pub(super) fn start(tls: Option<Arc<ServerConfig>>) -> Self {
+    pub(crate) fn start(tls: Option<Arc<ServerConfig>>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let store = Self { address, exchanges: Arc::default() };
@@ -52,17 +52,17 @@ impl ScriptedStore {
     }
 
     /// Forgets all requests. The next ones get these answers, and the last answer is repeated.
-    pub(super) fn script(&self, answers: &[&str]) {
+    pub(crate) fn script(&self, answers: &[&str]) {
         let mut exchanges = self.exchanges.lock();
         exchanges.script = answers.iter().map(|answer| (*answer).to_owned()).collect();
         exchanges.requests.clear();
     }
 
-    pub(super) fn requests(&self) -> Vec<String> {
+    pub(crate) fn requests(&self) -> Vec<String> {
         self.exchanges.lock().requests.clone()
     }
 
-    pub(super) fn connections(&self) -> usize {
+    pub(crate) fn connections(&self) -> usize {
         self.exchanges.lock().connections
     }
 }
