@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_proto::failure::REMOVED_NODE;
 use waymark_proto::tls::TlsError;
 
@@ -251,6 +252,7 @@ impl Client {
     }
 
     /// Reads metadata of every topic in use; concurrent calls share one answer.
+    #[boxed]
     pub(crate) async fn refresh(&self) -> Result<()> {
         let seen = self.shared.metadata.answers();
         let shared = &self.shared;
@@ -291,6 +293,56 @@ fn is_from_removed(error: &Error) -> bool {
     error.server_error().is_some_and(|it| it.subject == REMOVED_NODE)
 }
 
+/// The retries of one call that any node can serve. Nothing here depends on the type of the call,
+/// so it is compiled once.
+struct Attempts<'a> {
+    client: &'a ClientShared,
+    retry: Retry,
+    patience: Duration,
+    /// Every address gets one try before the first pause, so a dead one costs no back-off.
+    untried: usize,
+    silent: SilentNodes,
+}
+
+impl<'a> Attempts<'a> {
+    fn new(client: &'a ClientShared, operation: Operation) -> Self {
+        let Operation { what, allowed, repeat, patience } = operation;
+        let retry = Retry::new(what, &client.config, allowed, repeat);
+        let untried = client.addresses().len();
+        Self { client, retry, patience, untried, silent: SilentNodes::default() }
+    }
+
+    /// While untried addresses remain, an unresponsive node must not use up the deadline.
+    fn timeout(&self) -> Duration {
+        let longest =
+            if self.untried > 1 { self.patience } else { self.client.config.request_timeout };
+        self.retry.attempt_timeout(longest)
+    }
+
+    /// Chooses the node of the next attempt and waits until that is due, or ends the call.
+    #[boxed]
+    async fn back_off(&mut self, failed: NodeLink, error: Error) -> Result<()> {
+        let client = self.client;
+        let error = self.silent.note(error, &failed.address, &client.addresses());
+        if is_from_removed(&error) {
+            client.learn_from_removed(&failed, self.retry.attempt_timeout(self.patience)).await;
+        }
+        let connection = matches!(error, Error::Transport { .. } | Error::Timeout { .. });
+        let never_sent = matches!(error, Error::Transport { sent: false, .. });
+        if connection {
+            client.preferred.fetch_add(1, Ordering::Relaxed);
+        }
+        self.untried = self.untried.saturating_sub(1);
+        if never_sent && self.untried > 0 && Instant::now() < self.retry.deadline() {
+            return Ok(());
+        }
+        if self.retry.back_off(error, &client.config.random).await? && !connection {
+            client.preferred.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
+
 impl ClientShared {
     async fn any_node<T, F>(
         &self,
@@ -300,39 +352,16 @@ impl ClientShared {
     where
         F: Future<Output = Result<T>>,
     {
-        let Operation { what, allowed, repeat, patience } = operation;
-        let mut retry = Retry::new(what, &self.config, allowed, repeat);
-        // Every address gets one try before the first pause: a dead bootstrap address costs no
-        // back-off.
-        let mut untried = self.addresses().len();
-        let mut silent = SilentNodes::default();
+        let mut attempts = Attempts::new(self, operation);
         loop {
             let link = self.preferred_node()?;
-            // While untried addresses remain, an unresponsive node must not use up the deadline.
-            let longest = if untried > 1 { patience } else { self.config.request_timeout };
-            let timeout = retry.attempt_timeout(longest);
-            let outcome = tokio::time::timeout(timeout, attempt(link.clone(), timeout)).await;
-            let error = match outcome {
+            let timeout = attempts.timeout();
+            let error = match tokio::time::timeout(timeout, attempt(link.clone(), timeout)).await {
                 Ok(Ok(value)) => return Ok(value),
                 Ok(Err(error)) => error,
-                Err(_) => retry.timeout(None, true),
+                Err(_) => attempts.retry.timeout(None, true),
             };
-            let error = silent.note(error, &link.address, &self.addresses());
-            if is_from_removed(&error) {
-                Box::pin(self.learn_from_removed(&link, retry.attempt_timeout(patience))).await;
-            }
-            let connection = matches!(error, Error::Transport { .. } | Error::Timeout { .. });
-            let never_sent = matches!(error, Error::Transport { sent: false, .. });
-            if connection {
-                self.preferred.fetch_add(1, Ordering::Relaxed);
-            }
-            untried = untried.saturating_sub(1);
-            if never_sent && untried > 0 && Instant::now() < retry.deadline() {
-                continue;
-            }
-            if retry.back_off(error, &self.config.random).await? && !connection {
-                self.preferred.fetch_add(1, Ordering::Relaxed);
-            }
+            attempts.back_off(link, error).await?;
         }
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tonic::transport::Channel;
+use waymark_macros::boxed;
 use waymark_proto::ids::ClusterId;
 use waymark_proto::v1 as wire;
 use wire::cluster_service_client::ClusterServiceClient;
@@ -68,6 +69,7 @@ pub(crate) fn share_service(link: &NodeLink) -> ShareServiceClient<Channel> {
 }
 
 /// Returns a node's limits, and its cluster if it has one.
+#[boxed]
 pub(crate) async fn server_info(
     link: &NodeLink,
     timeout: Duration,
@@ -88,6 +90,7 @@ pub(crate) async fn server_info(
     Ok((limits, ClusterId::from_slice(&info.cluster_id).ok()))
 }
 
+#[boxed]
 pub(crate) async fn metadata(
     link: &NodeLink,
     topics: Vec<Arc<str>>,
@@ -216,6 +219,7 @@ pub(crate) async fn list_offsets(
 }
 
 /// Sends the same query for each partition. Fails if one of them fails.
+#[boxed]
 pub(crate) async fn query_offsets(
     link: &NodeLink,
     partitions: &[TopicPartition],
@@ -272,6 +276,7 @@ pub(crate) struct CommitOutcome {
 }
 
 /// Commits offsets. The first item that failed for its own reason determines the error.
+#[boxed]
 pub(crate) async fn commit(
     link: &NodeLink,
     request: wire::CommitOffsetsRequest,
@@ -305,6 +310,7 @@ fn verdict_of_all(answer: &wire::CommitOffsetsResponse) -> Result<()> {
 }
 
 /// Fetches a group's committed offsets for these partitions, or for all if the list is empty.
+#[boxed]
 pub(crate) async fn committed(
     link: &NodeLink,
     group: &str,

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use waymark_macros::boxed;
 use waymark_proto::v1 as wire;
 
 use crate::client::Client;
@@ -41,6 +42,7 @@ pub(super) async fn topic_id(client: &Client, at: &TopicPartition) -> Result<[u8
 }
 
 /// Resolves `start` to an offset for each partition.
+#[boxed]
 pub(super) async fn resolve(
     client: &Client,
     config: &ConsumerConfig,
@@ -106,6 +108,7 @@ pub(super) async fn by_policy(
 
 /// Returns the end of each partition, or 0 if its first record was appended after the group was
 /// created: such a partition holds no old records to skip.
+#[boxed]
 async fn latest(
     client: &Client,
     config: &ConsumerConfig,
@@ -173,6 +176,7 @@ pub(super) async fn at_times(
 }
 
 /// Looks up offsets. Falls back to the end offset if no record is as recent as the given time.
+#[boxed]
 pub(super) async fn list(
     client: &Client,
     config: &ConsumerConfig,
@@ -206,6 +210,7 @@ pub(super) async fn list(
 }
 
 /// Returns the group's committed offsets, omitting partitions without a commit.
+#[boxed]
 pub(super) async fn committed(
     client: &Client,
     group: &str,

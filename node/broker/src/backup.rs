@@ -1,8 +1,8 @@
 //! Serves checkpoints and their segments to a backup.
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
+use waymark_macros::async_impl;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::ShardId;
 
@@ -10,7 +10,7 @@ use crate::Broker;
 use crate::admin::{BackupAdmin, CheckpointRange, HeldCheckpoint};
 use crate::refusal::{failure, no_leader, unread};
 
-#[async_trait]
+#[async_impl]
 impl BackupAdmin for Broker {
     async fn hold_checkpoint(
         &self,

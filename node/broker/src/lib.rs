@@ -115,6 +115,7 @@ use retention_holds::RetentionHolds;
 pub use stats::{BrokerStats, Failures, QueueUsage, TopicStats, TransactionCounts};
 pub use tenants::TenantUse;
 use topics::Barrier;
+use waymark_macros::boxed;
 use waymark_node_config::{
     AuthSection, BrokerSection, ClusterSection, CompactionSection, RegistrySection,
     TransactionSection,
@@ -276,6 +277,7 @@ impl Broker {
 
     /// Runs the background tasks, such as topic changes, peer polling and retention, for as long as
     /// the future is polled.
+    #[boxed]
     pub async fn run(&self) {
         futures::join!(
             topics::driver::drive(&self.core),

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use tokio::time::{Instant, sleep};
+use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_state::command::{CommitOffsets, LogStartRise};
 use waymark_node_state::groups::Actor;
@@ -33,7 +33,7 @@ const SCAN_BYTES: usize = 1 << 20;
 const STABLE_WAIT: Duration = Duration::from_secs(1);
 const STABLE_POLL: Duration = Duration::from_millis(10);
 
-#[async_trait]
+#[async_impl]
 impl OffsetAdmin for Broker {
     async fn find_offset(
         &self,

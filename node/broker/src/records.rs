@@ -1,11 +1,11 @@
 //! Implements appends and reads for the services, including readers that wait for new records.
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
+use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_consensus::{OutcomeLost, ProposeError, Shard};
 use waymark_node_state::batch::{BatchHeader, stamp};
@@ -285,7 +285,7 @@ pub(super) fn too_large(largest: i32) -> Failure {
     failure
 }
 
-#[async_trait]
+#[async_impl]
 impl RecordLogs for Broker {
     fn append(&self, batch: Append) -> Result<Appending, Failure> {
         self.append_as(batch, Writer::Client)

@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
+use waymark_macros::boxed;
 use waymark_node_broker::access::{AccessControl, Login};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::secret::Secret;
@@ -35,6 +36,7 @@ fn presented(value: &HeaderValue) -> Option<Presented> {
 ///
 /// # Errors
 /// If the credential is wrong; retriably, while this node cannot check it.
+#[boxed]
 pub async fn login_over_tls(
     access: &AccessControl,
     headers: &HeaderMap,

@@ -23,6 +23,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use tokio::sync::watch;
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_node_state::Command;
 use waymark_node_state::transactions::TransactionalId;
 use waymark_node_storage::bundles::BundleStore;
@@ -172,6 +173,7 @@ impl Consensus {
     ///
     /// # Errors
     /// See [`ProposeError`].
+    #[boxed]
     pub async fn propose_anywhere(
         &self,
         shard: ShardId,
@@ -186,6 +188,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When no leader with a quorum was found in time.
+    #[boxed]
     pub async fn read_index_anywhere(
         &self,
         shard: ShardId,
@@ -198,6 +201,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When no leader with a quorum was found in time.
+    #[boxed]
     pub async fn read_transaction(
         &self,
         coordinator: ShardId,
@@ -217,6 +221,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When the node does not answer in time.
+    #[boxed]
     pub async fn node_report(
         &self,
         node: NodeId,
@@ -233,6 +238,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When the node does not answer.
+    #[boxed]
     pub async fn replica_status(
         &self,
         node: NodeId,
@@ -250,6 +256,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When the node does not answer.
+    #[boxed]
     pub async fn state_digest(
         &self,
         node: NodeId,

@@ -1,6 +1,7 @@
 //! The access service: users, ACLs, quotas and the history. The caller's guard checks each right.
 
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::access::{
     AccessChange, AccessOutcome, AccessState, Acl, AclVerdict, CLUSTER_NAME, Credentials,
     Mechanism, Operation, QuotaEntity, Rate, Rates, Resource, ResourceType,
@@ -17,7 +18,7 @@ use super::refusal::{invalid, missing};
 use super::status::whole_call;
 use super::topic_refs::bounded;
 
-#[async_trait::async_trait]
+#[async_impl]
 impl AccessService for Api {
     async fn list_users(
         &self,

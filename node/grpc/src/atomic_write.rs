@@ -2,6 +2,7 @@
 
 use prost::Message as _;
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::access::Rate;
 use waymark_node_broker::admin::{
     AtomicOutcome, AtomicRequest, InitRequest, TransactionalProducer,
@@ -40,7 +41,7 @@ fn receipt(
     v1::AtomicReceipt { base_offset: Some(base_offset), record_count, append_time_ms }
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl AtomicWriteService for Api {
     async fn init(
         &self,

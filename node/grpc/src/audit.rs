@@ -1,6 +1,7 @@
 //! The audit service: the state of the audit topic. The caller's guard checks each right.
 
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_proto::v1;
 use waymark_proto::v1::audit_service_server::AuditService;
 
@@ -21,7 +22,7 @@ impl Api {
     }
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl AuditService for Api {
     async fn describe_audit(
         &self,

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
+use waymark_macros::async_impl;
 use waymark_node_broker::admin::{CheckpointRange, SegmentKey};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::ShardId;
@@ -19,7 +20,7 @@ use super::status::whole_call;
 /// The most data in one response.
 const CHUNK: usize = 1 << 20;
 
-#[async_trait::async_trait]
+#[async_impl]
 impl BackupService for Api {
     type ReadShardStream = ReceiverStream<Result<v1::ReadShardResponse, Status>>;
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::admin::{
     BackupVerdict, BucketBackup, BucketFault, BucketProbe, BucketStep, PartitionStatus,
 };
@@ -69,7 +70,7 @@ fn backup(BucketBackup { name, is_locked, time_ms, verdict }: BucketBackup) -> v
     }
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl BucketService for Api {
     async fn describe_tiers(
         &self,

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_proto::v1;
 use waymark_proto::v1::bundle_service_server::BundleService;
 
@@ -13,7 +14,7 @@ fn unreadable(offsets: Range<i64>) -> v1::UnreadableOffsets {
     v1::UnreadableOffsets { base_offset: offsets.start, next_offset: offsets.end }
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl BundleService for Api {
     async fn verify_bundles(
         &self,

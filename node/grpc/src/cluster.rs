@@ -8,6 +8,7 @@ use futures::future::join_all;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_broker::admin::Problem;
 use waymark_node_broker::limits::group_id;
@@ -42,7 +43,7 @@ const ALL: usize = 1 << 20;
 /// A node that does not report its version within this time counts as down.
 const SURVEY_TIME: Duration = Duration::from_secs(2);
 
-#[async_trait::async_trait]
+#[async_impl]
 impl ClusterService for Api {
     async fn get_server_info(
         &self,

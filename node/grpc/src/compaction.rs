@@ -2,6 +2,7 @@
 
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::admin::{ErasureProgress, KeyErasure, PartitionStatus};
 use waymark_proto::ids::NodeId;
 use waymark_proto::v1;
@@ -34,7 +35,7 @@ fn described(status: PartitionStatus) -> Option<v1::PartitionCompaction> {
     })
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl CompactionService for Api {
     async fn describe_compaction(
         &self,

@@ -9,6 +9,7 @@ use futures::future::select_all;
 use tokio::time::{Instant, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
+use waymark_macros::async_impl;
 use waymark_node_broker::logs::{Batches, SharedLogs, Watermarks};
 use waymark_node_budget::{Lease, POLL_CHECK, Pool};
 use waymark_proto::failure::Failure;
@@ -28,7 +29,7 @@ use super::status::whole_call;
 use super::throttling::charge_consume;
 use super::{Api, draining_notice};
 
-#[async_trait::async_trait]
+#[async_impl]
 impl FetchService for Api {
     async fn fetch(
         &self,

@@ -78,12 +78,14 @@ mod topic_refs;
 mod topics;
 mod transactions;
 
+use std::marker::PhantomData;
 use std::sync::Arc;
 
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::service::Routes;
+use tower::Service as _;
 use waymark_node_broker::access::{AccessControl, Guard};
 use waymark_node_broker::admin::SharedAdmin;
 use waymark_node_broker::groups::coordinator::SharedGroups;
@@ -119,7 +121,7 @@ use waymark_proto::v1::transaction_service_server::TransactionServiceServer;
 pub use self::authentication::ClientPolicy;
 pub use self::budget::{CountRequests, GrpcSocket};
 use self::call::CallContext;
-use self::middleware::{CallMiddleware, Entrance};
+use self::middleware::{CallMiddleware, Entrance, NamedMiddleware};
 pub use self::node_channels::NodeChannels;
 use self::reflection::Reflection;
 pub use self::status::whole_call;
@@ -215,15 +217,18 @@ pub fn routes(parts: ApiParts, of_peers: Routes) -> (Routes, Routes) {
 fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) -> Routes {
     macro_rules! served {
         ($server:ident) => {
-            served!(|api| {
+            served!($server<Api>, |api, request| {
                 $server::new(api)
                     .max_decoding_message_size(MAX_MESSAGE)
                     .max_encoding_message_size(MAX_MESSAGE)
+                    .call(request)
             })
         };
-        ($build:expr) => {
-            CallMiddleware { build: $build, shared: Arc::clone(shared), entrance }
-        };
+        ($service:ty, $handler:expr) => {{
+            let middleware =
+                CallMiddleware { handler: $handler, shared: Arc::clone(shared), entrance };
+            NamedMiddleware::<$service>(middleware, PhantomData)
+        }};
     }
     routes
         .add_service(served!(AccessServiceServer))
@@ -247,8 +252,12 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(ShareServiceServer))
         .add_service(served!(TopicServiceServer))
         .add_service(served!(TransactionServiceServer))
-        .add_service(served!(|_| Reflection::<false>))
-        .add_service(served!(|_| Reflection::<true>))
+        .add_service(served!(Reflection<false>, |_, request| Box::pin(
+            Reflection::<false>.call(request)
+        )))
+        .add_service(served!(Reflection<true>, |_, request| Box::pin(
+            Reflection::<true>.call(request)
+        )))
 }
 
 impl Api {

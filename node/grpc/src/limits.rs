@@ -1,6 +1,7 @@
 //! The limit service: the limits of tenants, and their use. The caller's guard checks each right.
 
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::TenantUse;
 use waymark_node_broker::access::{AccessChange, AccessOutcome, TenantLimit};
 use waymark_proto::failure::Failure;
@@ -36,7 +37,7 @@ fn limit_change(request: v1::SetLimitRequest) -> Result<AccessChange, Failure> {
     Ok(AccessChange::Limit { prefix: request.prefix, limit })
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl LimitService for Api {
     async fn list_limits(
         &self,

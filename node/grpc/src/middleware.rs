@@ -7,6 +7,7 @@
 
 use std::convert::Infallible;
 use std::future::Future;
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -53,13 +54,20 @@ pub(super) enum Entrance {
 /// Builds a service for each call, around the guard of its caller. So no handler can reach the
 /// broker in any other way.
 #[derive(Debug, Clone)]
-pub(super) struct CallMiddleware<S> {
-    pub(super) build: fn(Api) -> S,
+pub(super) struct CallMiddleware {
+    /// Builds the service and calls it. The service's type is hidden, so this is compiled once.
+    pub(super) handler: Handler,
     pub(super) shared: Arc<ApiShared>,
     pub(super) entrance: Entrance,
 }
 
-impl<S: NamedService> NamedService for CallMiddleware<S> {
+type Handler = fn(Api, Request<Body>) -> Answering;
+
+/// The middleware under the name of the service `S`, by which tonic routes calls to it.
+#[derive(Debug, Clone)]
+pub(super) struct NamedMiddleware<S>(pub(super) CallMiddleware, pub(super) PhantomData<fn() -> S>);
+
+impl<S: NamedService> NamedService for NamedMiddleware<S> {
     const NAME: &'static str = S::NAME;
 }
 
@@ -70,14 +78,7 @@ const CLIENT_VERSION: &str = "waymark-client-version";
 
 type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
-impl<S> Service<Request<Body>> for CallMiddleware<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>
-        + Clone
-        + Send
-        + 'static,
-    S::Future: Send,
-{
+impl<S> Service<Request<Body>> for NamedMiddleware<S> {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = Answering;
@@ -87,15 +88,15 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Answering {
-        let this = self.clone();
-        Box::pin(async move { Ok(this.answer(request).await) })
+        self.0.clone().call(request)
     }
 }
 
-impl<S> CallMiddleware<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
-{
+impl CallMiddleware {
+    fn call(self, request: Request<Body>) -> Answering {
+        Box::pin(async move { Ok(self.answer(request).await) })
+    }
+
     async fn answer(self, request: Request<Body>) -> Response<Body> {
         let new_id = || format!("{:016x}", self.shared.parts.random.next_u64()).into();
         let id = given_id(request.headers()).unwrap_or_else(new_id);
@@ -149,7 +150,7 @@ where
         )?;
         let body = request_while_valid(body, access, &login);
         let (deadline, request) = (call.deadline + GRACE, Request::from_parts(head, body));
-        let answering = handle((self.build)(api.clone()), &api, request, call, method);
+        let answering = handle(self.handler, &api, request, call, method);
         let response = tokio::select! {
             biased;
             response = timeout_at(deadline, answering) => response.map_err(|_| late(method))?,
@@ -211,26 +212,23 @@ const FORMING_RETRY_MS: i32 = 100;
 /// deadline, the caller gets a response before its own timeout.
 const GRACE: Duration = Duration::from_millis(20);
 
-async fn handle<S>(
-    mut service: S,
+async fn handle(
+    handler: Handler,
     api: &Api,
     mut request: Request<Body>,
     call: CallContext,
     method: Method,
-) -> Response<Body>
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
-{
+) -> Response<Body> {
     if !method.any_node || !call.may_hop() {
         request.extensions_mut().insert(call);
-        let Ok(response) = service.call(request).await;
+        let Ok(response) = handler(api.clone(), request).await;
         return response;
     }
     let buffered = match forwarding::buffer(request, call.clone(), method).await {
         Ok(buffered) => buffered,
         Err(failure) => return whole_call(failure).into_http(),
     };
-    let Ok(response) = service.call(buffered.request()).await;
+    let Ok(response) = handler(api.clone(), buffered.request()).await;
     match call.relay_target() {
         Some(address) => forwarding::pass_on(api, address, buffered, response).await,
         None => response,

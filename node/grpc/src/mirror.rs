@@ -2,6 +2,7 @@
 //! progress.
 
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::access::Rate;
 use waymark_node_broker::limits::group_id;
 use waymark_proto::v1;
@@ -15,7 +16,7 @@ use super::status::whole_call;
 use super::throttling::throttle_ms;
 use super::topic_refs::bounded;
 
-#[async_trait::async_trait]
+#[async_impl]
 impl MirrorService for Api {
     async fn describe_mirrors(
         &self,

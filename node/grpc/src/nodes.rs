@@ -1,6 +1,7 @@
 //! The node service: changes of the nodes, and the layout. The caller's guard checks each right.
 
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::admin::ConfigOperation;
 use waymark_proto::v1;
 use waymark_proto::v1::node_service_server::NodeService;
@@ -11,7 +12,7 @@ use super::convert::nodes::{change, layout};
 use super::status::whole_call;
 use super::topic_refs::bounded;
 
-#[async_trait::async_trait]
+#[async_impl]
 impl NodeService for Api {
     async fn describe_layout(
         &self,

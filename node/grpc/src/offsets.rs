@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::admin::{Commits, Topic, WantedOffsets};
 use waymark_node_broker::limits::group_id;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -26,7 +27,7 @@ use super::refusal::{missing, refuse, still_loading};
 use super::status::whole_call;
 use super::topic_refs::bounded;
 
-#[async_trait::async_trait]
+#[async_impl]
 impl OffsetService for Api {
     async fn list_offsets(
         &self,

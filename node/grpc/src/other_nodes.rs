@@ -1,10 +1,10 @@
 //! Asks another node over gRPC on behalf of the Kafka listener, in one hop.
 
-use async_trait::async_trait;
 use http::{HeaderMap, HeaderValue};
 use tokio::time::Instant;
 use tonic::Request;
 use tonic::metadata::MetadataMap;
+use waymark_macros::async_impl;
 use waymark_node_broker::admin::GroupCommit;
 use waymark_node_broker::other_nodes::{NodeCall, OtherNodes};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -26,7 +26,7 @@ impl NodeChannels {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl OtherNodes for NodeChannels {
     async fn fetch_offsets(
         &self,

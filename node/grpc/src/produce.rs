@@ -4,6 +4,7 @@
 use futures::future::join_all;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
+use waymark_macros::async_impl;
 use waymark_proto::v1;
 use waymark_proto::v1::produce_service_server::ProduceService;
 
@@ -14,7 +15,7 @@ use super::produce_stream;
 use super::status::whole_call;
 use super::throttling::{charge_produce, throttle_ms};
 
-#[async_trait::async_trait]
+#[async_impl]
 impl ProduceService for Api {
     async fn produce(
         &self,

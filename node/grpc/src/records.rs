@@ -12,6 +12,7 @@ use prost::Message as _;
 use tokio::time::{Instant, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::access::Rate;
 use waymark_node_broker::admin::Topic;
 use waymark_node_broker::logs::{Append, AppendReceipt, Batches, ReadAt, ReadView};
@@ -53,7 +54,7 @@ struct ReadWait {
     download: Option<Instant>,
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl RecordService for Api {
     async fn append(
         &self,

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::access::{AccessOutcome, AccessState, RevocationRequest};
 use waymark_proto::failure::Failure;
 use waymark_proto::tls::CertificateId;
@@ -16,7 +17,7 @@ use super::convert::cluster::node_number;
 use super::refusal::invalid;
 use super::status::whole_call;
 
-#[async_trait::async_trait]
+#[async_impl]
 impl RotationService for Api {
     async fn rotate_password(
         &self,

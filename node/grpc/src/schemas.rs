@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::schemas::{
     CheckScope, NewSchema, SettingsChange, SubjectSummary, SubjectVersion,
 };
@@ -73,7 +74,7 @@ fn subject(subject: SubjectSummary) -> v1::Subject {
     }
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl SchemaService for Api {
     async fn get_schema(
         &self,

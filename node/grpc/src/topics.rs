@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::admin::{
     ConfigOperation, NewConfigs, PartitionLocation, PartitionStatus, Topic,
 };
@@ -29,7 +30,7 @@ use super::topic_refs::{bounded, deadline};
 /// The status of each partition, as reported by its leader.
 type PartitionStatuses = BTreeMap<TopicPartition, PartitionStatus>;
 
-#[async_trait::async_trait]
+#[async_impl]
 impl TopicService for Api {
     async fn create_topics(
         &self,

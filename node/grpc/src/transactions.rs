@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::admin::TransactionStatus;
 use waymark_node_state::transactions::{Decision, TransactionPhase};
 use waymark_proto::ids::TopicPartition;
@@ -98,7 +99,7 @@ impl Api {
     }
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl TransactionService for Api {
     async fn list_transactions(
         &self,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use waymark_macros::boxed;
 use waymark_proto::ids::{ReplicaKey, TopicPartition};
 
 use super::segment::{ReplicaStore, SegmentKey, read_manifest};
@@ -45,6 +46,7 @@ impl Store {
     ///
     /// # Errors
     /// On an I/O error.
+    #[boxed]
     pub async fn open_without_checkpoint(&self, key: ReplicaKey) -> Result<ShardStore, StoreError> {
         let replica = ReplicaStore::open_without_checkpoint(Arc::clone(&self.context), key).await?;
         let replica = Arc::new(replica);

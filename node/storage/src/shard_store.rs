@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use waymark_macros::boxed;
 use waymark_node_base::metrics::{Counter, Histogram};
 use waymark_node_base::mutants;
 use waymark_node_config::StoreSection;
@@ -139,6 +140,7 @@ impl Store {
     ///
     /// # Errors
     /// If the disk or the table engine fails.
+    #[boxed]
     pub async fn open(
         disk: Arc<dyn Disk>,
         tables: Arc<dyn TableEngine>,
@@ -172,6 +174,7 @@ impl Store {
     /// # Errors
     /// On an I/O error, or with [`StoreError::Damaged`] if the checkpoint is damaged, or does
     /// not reach `purged`, the last entry that the replica's log has dropped.
+    #[boxed]
     pub async fn open_shard(
         &self,
         key: ReplicaKey,
@@ -185,6 +188,7 @@ impl Store {
     /// Frees the segments of a replica that has stopped for good, so slowly that the journal does
     /// not wait for it. Returns `false` if it must be called again after `until`.
     /// [`Self::remove_shard`] removes the rest, and meets any lasting error again.
+    #[boxed]
     pub async fn shrink_shard(&self, key: ReplicaKey, until: Instant) -> bool {
         self.replicas.end(key).await;
         self.context.shrink_replica(key, until).await.unwrap_or(true)
@@ -194,6 +198,7 @@ impl Store {
     ///
     /// # Errors
     /// If the disk or the table engine fails.
+    #[boxed]
     pub async fn remove_shard(&self, key: ReplicaKey) -> Result<(), StoreError> {
         self.replicas.end(key).await;
         self.context.remove_replica(key).await
@@ -203,6 +208,7 @@ impl Store {
     ///
     /// # Errors
     /// If a file cannot be cleared yet.
+    #[boxed]
     pub async fn erase_unreferenced(&self) -> Result<(), StoreError> {
         let replicas = self.replicas.alive();
         self.eraser.lock().await.erase(&replicas).await?;

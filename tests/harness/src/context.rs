@@ -15,7 +15,7 @@ const TELLING: u64 = 16;
 
 /// Formats the first events that share a number with the evidence, one line each.
 #[must_use]
-pub(crate) fn around(events: &[(Duration, Event)], evidence: &str) -> Vec<String> {
+pub fn around(events: &[(Duration, Event)], evidence: &str) -> Vec<String> {
     let named = numbers(evidence);
     let tells = |(_, event): &&(Duration, Event)| match event {
         // These events would match any evidence.

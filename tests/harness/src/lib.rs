@@ -10,12 +10,11 @@ mod admin_workload;
 pub mod batch;
 pub mod binary;
 pub mod calls;
-pub mod chaos;
 pub mod checkers;
 pub mod checkout;
 mod compacted;
 pub mod compaction_history;
-mod context;
+pub mod context;
 pub mod counters;
 pub mod coverage_table;
 pub mod deterministic_libc;
@@ -41,7 +40,7 @@ pub mod plan;
 pub mod process;
 mod queued;
 pub mod read_tokens;
-mod readers;
+pub mod readers;
 pub mod rebalance_history;
 pub mod regressions;
 #[cfg(test)]
@@ -63,7 +62,7 @@ mod tiered;
 pub mod trace_hash;
 pub mod transaction_history;
 mod transactional;
-mod workload;
+pub mod workload;
 
 /// A run makes many small allocations on one thread; mimalloc cuts its time by a tenth. It stands
 /// here because the profile of the tests does not optimise `sim` itself.

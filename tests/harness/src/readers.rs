@@ -57,7 +57,7 @@ const TURNS_OF_A_LIFE: u32 = 12;
 
 /// Allocates unique numbers for temporary topics.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Names(Arc<AtomicU32>);
+pub struct Names(Arc<AtomicU32>);
 
 impl Names {
     /// Allocates the next number.

@@ -43,7 +43,7 @@ pub(crate) struct Preparation {
 
 /// The latest error of a retry loop, reported on timeout.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct LastError(Arc<Mutex<String>>);
+pub struct LastError(Arc<Mutex<String>>);
 
 impl LastError {
     fn record(&self, error: &io::Error) {
@@ -51,7 +51,8 @@ impl LastError {
         *self.0.lock() = error.to_string();
     }
 
-    pub(crate) fn reported(&self) -> String {
+    /// Returns the error as a part of a report.
+    pub fn reported(&self) -> String {
         self.0.lock().clone()
     }
 }
@@ -80,7 +81,7 @@ impl Preparation {
 }
 
 /// Creates the partitions, retrying until that succeeds.
-pub(crate) async fn prepare(client: &mut Box<dyn LogClient>, trouble: &LastError) {
+pub async fn prepare(client: &mut Box<dyn LogClient>, trouble: &LastError) {
     until_ok(client, trouble, async |client| client.grpc().prepare().await).await;
 }
 
@@ -103,7 +104,7 @@ pub(crate) async fn until_ok<T>(
 
 /// The workload's clients and their rate.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Pace {
+pub struct Pace {
     producers: u32,
     /// Longest pause of a producer between two bursts.
     pause_ms: u64,
@@ -112,21 +113,23 @@ pub(crate) struct Pace {
 
 impl Pace {
     /// Records are always in flight, and readers tail them.
-    pub(crate) const BUSY: Self = Self { producers: 3, pause_ms: 40, followed: true };
+    pub const BUSY: Self = Self { producers: 3, pause_ms: 40, followed: true };
     /// The same clients, slow enough to share two cores with Kafka's libraries.
-    pub(crate) const LIGHT: Self = Self { pause_ms: 400, ..Self::BUSY };
+    pub const LIGHT: Self = Self { pause_ms: 400, ..Self::BUSY };
     /// For the longer group scenarios: slower, but every poll still finds new records.
     pub(crate) const STEADY: Self = Self { producers: 2, pause_ms: 120, followed: false };
 }
 
 /// The clients of a run while faults happen.
-pub(crate) struct Load {
+#[derive(Debug)]
+pub struct Load {
     stop: Arc<AtomicBool>,
     running: Arc<AtomicU32>,
 }
 
 impl Load {
-    pub(crate) fn start(
+    /// Starts the producers and the readers.
+    pub fn start(
         hosts: &mut impl Hosts,
         clients: &Arc<dyn Clients>,
         history: &History,
@@ -218,12 +221,12 @@ impl Load {
     }
 
     /// Signals all clients to stop.
-    pub(crate) fn end(&self) {
+    pub fn end(&self) {
         self.stop.store(true, Ordering::SeqCst);
     }
 
     /// Returns whether all clients have stopped.
-    pub(crate) fn has_ended(&self) -> bool {
+    pub fn has_ended(&self) -> bool {
         self.running.load(Ordering::SeqCst) == 0
     }
 

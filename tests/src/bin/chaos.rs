@@ -1,11 +1,11 @@
-//! Runs a cluster of real processes under real faults, and judges it. See the library's `chaos`.
+//! Runs a cluster of real processes under real faults, and judges it. See `waymark_chaos`.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use waymark_harness::chaos::{Chaos, ChaosFault, ChaosScenario};
+use waymark_chaos::{Chaos, ChaosFault, ChaosScenario};
 use waymark_node_config::Size;
 
 /// Bounds on the data written while a node is down: enough to interrupt its catch-up, and no more

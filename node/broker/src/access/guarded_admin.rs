@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_state::Features;
 use waymark_node_state::access::Operation::{
     Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read,
@@ -53,7 +53,7 @@ impl Guard {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl TopicAdmin for Guard {
     async fn topic(&self, named: &NamedTopic) -> Result<Topic, Failure> {
         self.check_named(Describe, named).await?;
@@ -150,7 +150,7 @@ impl TopicAdmin for Guard {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl OffsetAdmin for Guard {
     async fn delete_records(
         &self,
@@ -246,7 +246,7 @@ impl OffsetAdmin for Guard {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl ErasureAdmin for Guard {
     async fn erase_key(
         &self,
@@ -279,7 +279,7 @@ impl ErasureAdmin for Guard {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl ClusterAdmin for Guard {
     fn locations(&self, topic: TopicId) -> Vec<PartitionLocation> {
         self.parts().admin.locations(topic)

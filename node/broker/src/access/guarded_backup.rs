@@ -1,16 +1,16 @@
 //! The right that a backup needs: `cluster-action`, with which Kafka's brokers copy each other's
 //! logs. No other right implies it, and it allows no change.
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::ShardId;
 
 use super::{Guard, Operation, Resource};
 use crate::admin::{BackupAdmin, CheckpointRange, HeldCheckpoint};
 
-#[async_trait]
+#[async_impl]
 impl BackupAdmin for Guard {
     async fn hold_checkpoint(
         &self,

@@ -1,15 +1,15 @@
 //! The rights that the calls about the bucket need. Even a check needs `alter`, because it makes
 //! every node write to the bucket.
 
-use async_trait::async_trait;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 
 use super::{Guard, Operation, Resource};
 use crate::admin::{BucketAdmin, BucketCheck, BundleAdmin, BundleFindings, RepairedBundle};
 
-#[async_trait]
+#[async_impl]
 impl BucketAdmin for Guard {
     async fn check_bucket(&self, deadline: Instant) -> Result<BucketCheck, Failure> {
         self.check(Operation::Alter, Resource::OPERATIONS)?;
@@ -23,7 +23,7 @@ impl BucketAdmin for Guard {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl BundleAdmin for Guard {
     async fn verify_bundles(
         &self,

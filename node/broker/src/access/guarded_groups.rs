@@ -1,9 +1,9 @@
 //! The rights that consumer groups need.
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{Delete, Describe, Read};
 use waymark_node_state::access::Resource;
@@ -91,7 +91,7 @@ impl Guard {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl GroupCoordinator for Guard {
     async fn update(
         &self,

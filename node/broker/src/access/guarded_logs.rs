@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{IdempotentWrite, Read, Write};
 use waymark_node_state::access::{Resource, ResourceType};
@@ -19,7 +19,7 @@ use crate::logs::{
 };
 use crate::refusal::no_leader;
 
-#[async_trait]
+#[async_impl]
 impl RecordLogs for Guard {
     fn append(&self, batch: Append) -> Result<Appending, Failure> {
         let topic = batch.at.topic;

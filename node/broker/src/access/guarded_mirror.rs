@@ -1,9 +1,9 @@
 //! The rights that mirrors need. An import chooses offsets and removes records, so it needs more
 //! than a producer does.
 
-use async_trait::async_trait;
 use futures::TryFutureExt as _;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_state::mirror::{Import, ImportOffsets, MirrorChange, TopicMirror};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{TopicId, TopicPartition};
@@ -47,7 +47,7 @@ impl Guard {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl MirrorAdmin for Guard {
     fn topic_mirror(&self, topic: TopicId) -> Option<TopicMirror> {
         self.parts().admin.topic_mirror(topic).filter(|_| self.may_describe(topic) == Ok(true))

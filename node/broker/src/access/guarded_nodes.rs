@@ -1,14 +1,14 @@
 //! The rights that changes of the nodes need, and their wording in the history.
 
-use async_trait::async_trait;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_consensus::enumerated;
 use waymark_proto::failure::Failure;
 
 use super::{Guard, Operation, Resource};
 use crate::admin::{CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
 
-#[async_trait]
+#[async_impl]
 impl NodeAdmin for Guard {
     async fn layout(&self, deadline: Instant) -> Result<ClusterLayout, Failure> {
         self.check(Operation::Describe, Resource::OPERATIONS)?;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::schemas::{StoredSchema, SubjectSettings};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -179,6 +180,7 @@ impl Guard {
     }
 
     /// Returns the version of a subject that has a schema.
+    #[boxed]
     pub async fn look_up_schema(
         &self,
         subject: &str,
@@ -195,6 +197,7 @@ impl Guard {
     }
 
     /// Returns why a subject would refuse a schema.
+    #[boxed]
     pub async fn check_schema(
         &self,
         subject: &str,
@@ -208,6 +211,7 @@ impl Guard {
     }
 
     /// Returns the version that has a schema, and adds one if there is none.
+    #[boxed]
     pub async fn register_schema(
         &self,
         request: &NewSchema,
@@ -224,6 +228,7 @@ impl Guard {
     }
 
     /// Deletes versions, or removes deleted ones. Passes over those that are so already.
+    #[boxed]
     pub async fn delete_versions(
         &self,
         subject: &str,
@@ -241,6 +246,7 @@ impl Guard {
     }
 
     /// Changes the settings of a subject, or with an empty name those of the registry.
+    #[boxed]
     pub async fn alter_registry(
         &self,
         subject: &str,

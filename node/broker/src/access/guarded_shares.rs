@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::groups::Actor;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -36,6 +37,7 @@ impl Guard {
 
     /// Handles a heartbeat at the coordinator, and returns the member's partitions. The name of a
     /// consumer group gets `GroupKindMismatch`, and a member that must join again `UnknownMember`.
+    #[boxed]
     pub async fn share_heartbeat(
         &self,
         heartbeat: ShareHeartbeat,
@@ -52,6 +54,7 @@ impl Guard {
 
     /// Locks and reads records. It returns once a partition has records or a failure. A partition
     /// to which no member has ever subscribed gets `GroupNotFound`. A dropped call locks nothing.
+    #[boxed]
     pub async fn share_fetch(
         &self,
         mut fetch: ShareFetch,
@@ -92,6 +95,7 @@ impl Guard {
     /// They are all refused with `NotOwner` if the member lacks one of their locks, with
     /// `InvalidArgument` unless they ascend without overlap, and with `PolicyViolation` if the
     /// group forbids a renewal. After any failure but `OutcomeUnknown`, none is stored.
+    #[boxed]
     pub async fn share_acknowledge(
         &self,
         member: &ShareMember,
@@ -131,6 +135,7 @@ impl Guard {
     }
 
     /// Sets start offsets as Kafka does: the share group must be empty, and is created if needed.
+    #[boxed]
     pub async fn alter_share_offsets(
         &self,
         group: &str,
@@ -148,6 +153,7 @@ impl Guard {
     }
 
     /// Deletes the start offsets of an empty share group. Returns the topics that had any.
+    #[boxed]
     pub async fn delete_share_offsets(
         &self,
         group: &str,
@@ -182,6 +188,7 @@ impl Guard {
 
     /// Changes a group's settings at any node, and returns them. An unknown key, a value out of
     /// range and a missing topic for dead letters get `InvalidConfig`, and change nothing.
+    #[boxed]
     pub async fn alter_group_configs(
         &self,
         change: GroupConfigChange,

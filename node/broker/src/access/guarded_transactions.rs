@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_state::command::CommitOffsets;
 use waymark_node_state::transactions::{ProducerIdAndEpoch, TransactionalWrite};
 use waymark_proto::failure::Failure;
@@ -44,7 +44,7 @@ impl Guard {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl TransactionAdmin for Guard {
     async fn may_have_transactions(&self) -> bool {
         self.parts().admin.may_have_transactions().await

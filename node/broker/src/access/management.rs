@@ -1,6 +1,7 @@
 //! Lists and changes users, ACLs and quotas for a caller, and holds the rules for their values.
 
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_node_config::AuthMode;
 use waymark_node_state::access::Operation::{Alter, AlterConfigs, Describe, DescribeConfigs};
 use waymark_node_state::access::{
@@ -83,6 +84,7 @@ impl Guard {
     ///
     /// # Errors
     /// Without the right to describe the cluster's configs, or if the catalog is not reached.
+    #[boxed]
     pub async fn quotas(&self) -> Result<Vec<(QuotaEntity, Rates)>, Failure> {
         self.check(DescribeConfigs, Resource::CLUSTER)?;
         let owned = |(entity, rates): (&QuotaEntity, &Rates)| (entity.clone(), rates.clone());
@@ -118,6 +120,7 @@ impl Guard {
     ///
     /// # Errors
     /// If the right is missing, a value is invalid, or the catalog is not reached.
+    #[boxed]
     pub async fn change_access(
         &self,
         mut change: AccessChange,
@@ -145,6 +148,7 @@ impl Guard {
     ///
     /// # Errors
     /// As [`Self::change_access`].
+    #[boxed]
     pub async fn set_password(
         &self,
         name: String,

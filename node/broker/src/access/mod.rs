@@ -62,6 +62,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use waymark_macros::boxed;
 use waymark_node_base::compute::Compute;
 use waymark_node_base::mutants;
 use waymark_node_config::{AuthMode, AuthSection};
@@ -162,6 +163,7 @@ impl AccessControl {
 
     /// Catches up with the catalog, keeps the keys of tokens fresh, and reports the refusals that
     /// the log omits. An open node needs none of that.
+    #[boxed]
     pub async fn run(&self) {
         let catch_up = async {
             loop {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{Alter, Describe};
 use waymark_node_state::access::{AccessChange, AccessState, Acl, Operation, Ownership, Resource};
@@ -102,6 +103,7 @@ impl Guard {
     ///
     /// # Errors
     /// If the right to one is missing, one is invalid, or the catalog is not reached.
+    #[boxed]
     pub async fn alter_acls(
         &self,
         add: Vec<Acl>,

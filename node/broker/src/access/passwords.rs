@@ -12,6 +12,7 @@ use ring::hmac;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until, timeout};
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::access::{
     Credential, Credentials, MAX_ENTITIES, MAX_OLD_PASSWORDS, Mechanism,
@@ -134,6 +135,7 @@ impl AccessControl {
     ///
     /// # Errors
     /// If it is wrong; retriably, while this node does not know the users.
+    #[boxed]
     pub async fn check_password(
         &self,
         user: &str,
@@ -257,6 +259,7 @@ impl AccessControl {
     ///
     /// # Errors
     /// If the proof is wrong.
+    #[boxed]
     pub async fn finish_scram(
         &self,
         exchange: &ScramExchange,

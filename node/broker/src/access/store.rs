@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_state::CatalogCommand;
 use waymark_node_state::access::{AccessChange, AccessState, AuditRecord};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -75,7 +76,7 @@ pub trait AccessStore: Debug + Send + Sync + 'static {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl AccessStore for Broker {
     fn read(&self, look: &mut dyn FnMut(&AccessState)) -> Result<(), Failure> {
         self.core.catalog(|catalog| look(catalog.access()))

@@ -9,6 +9,7 @@ use ring::signature::{
     ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
 };
 use serde_json::Value;
+use waymark_macros::boxed;
 use waymark_node_config::AuthSection;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::secret::Secret;
@@ -124,6 +125,7 @@ impl AccessControl {
     ///
     /// # Errors
     /// If it is not valid; retriably, while this node may lack the key that has signed it.
+    #[boxed]
     pub async fn check_token(
         &self,
         token: &Secret,

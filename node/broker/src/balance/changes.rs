@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_state::catalog::NodePhase;
 use waymark_node_state::command::{MoveReason, TopologyChange};
 use waymark_node_state::feature::InactiveFeature;
@@ -25,7 +25,7 @@ const BARRIER_TIME: Duration = Duration::from_secs(2);
 /// At a lower rate, a pull would look stalled between two of its chunks.
 const LEAST_RATE: u64 = 64 << 10;
 
-#[async_trait]
+#[async_impl]
 impl NodeAdmin for Broker {
     async fn layout(&self, deadline: Instant) -> Result<ClusterLayout, Failure> {
         let core = &self.core;

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::future::join_all;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_state::Catalog;
 use waymark_node_storage::bucket::names;
 use waymark_proto::failure::Failure;
@@ -17,7 +17,7 @@ use crate::{Broker, BrokerCore, backup_checks, old_versions};
 /// A sound store answers a probe's few requests much sooner.
 const CHECK_TIME: Duration = Duration::from_secs(15);
 
-#[async_trait]
+#[async_impl]
 impl BucketAdmin for Broker {
     async fn check_bucket(&self, deadline: Instant) -> Result<BucketCheck, Failure> {
         let (core, deadline) = (&self.core, deadline.min(Instant::now() + CHECK_TIME));

@@ -47,7 +47,6 @@ mod verify_state;
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
 pub(super) use clocks::ClockLog;
 pub(super) use leaders::ShardLocation;
 pub(super) use nodes::shard_sizes;
@@ -57,6 +56,7 @@ pub(super) use positions::Position;
 pub(super) use remote_epochs::RemoteEpoch;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_state::Features;
 use waymark_node_storage::disk::Space;
 use waymark_proto::failure::Failure;
@@ -68,7 +68,7 @@ use super::admin::{
     ReplicaComparison, StateComparison, Topic,
 };
 
-#[async_trait]
+#[async_impl]
 impl ClusterAdmin for Broker {
     fn locations(&self, topic: TopicId) -> Vec<PartitionLocation> {
         self.core.locations(topic)

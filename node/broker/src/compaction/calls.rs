@@ -1,7 +1,7 @@
 //! Checks and routes the calls of an erasure.
 
-use async_trait::async_trait;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_consensus::{EraseRequest, ErasedShard};
 use waymark_node_state::Catalog;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -12,7 +12,7 @@ use crate::Broker;
 use crate::admin::{ErasureAdmin, ErasureProgress, KeyErasure, NodePhase};
 use crate::refusal::{failure, not_open, unproposed};
 
-#[async_trait]
+#[async_impl]
 impl ErasureAdmin for Broker {
     async fn erase_key(
         &self,

@@ -1,10 +1,10 @@
 //! Groups as operators see them: lists, members, events, the ledger, and the changes that only
 //! operators make. Owns nothing.
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::groups::{
@@ -27,7 +27,7 @@ use crate::refusal::{failure, refused};
 use crate::share::start_offsets;
 use crate::{Broker, BrokerCore};
 
-#[async_trait]
+#[async_impl]
 impl GroupCoordinator for Broker {
     async fn update(
         &self,

@@ -10,8 +10,8 @@ mod changes;
 mod imports;
 mod status;
 
-use async_trait::async_trait;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_state::mirror::{Import, ImportOffsets, MirrorEntry, MirrorRefusal, TopicMirror};
 use waymark_node_state::{PartitionRole, ShardState};
 use waymark_proto::failure::Failure;
@@ -33,7 +33,7 @@ pub(crate) fn of_mirror(refusal: MirrorRefusal) -> Failure {
     refused(&refusal.into())
 }
 
-#[async_trait]
+#[async_impl]
 impl MirrorAdmin for Broker {
     fn topic_mirror(&self, topic: TopicId) -> Option<TopicMirror> {
         self.core.catalog(|catalog| catalog.topic(topic)?.mirror.clone()).ok().flatten()

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use waymark_macros::async_impl;
 use waymark_node_storage::disk::{AlignedBuf, Allocation, BLOCK, Disk, DiskFile, OpenMode, Space};
 
 const TOTAL: u64 = 1 << 40;
@@ -74,7 +74,7 @@ fn missing() -> io::Error {
     io::ErrorKind::NotFound.into()
 }
 
-#[async_trait]
+#[async_impl]
 impl Disk for MemoryDisk {
     async fn open(&self, path: &str, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let mut files = self.files.lock();
@@ -159,7 +159,7 @@ impl MemoryFile {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl DiskFile for MemoryFile {
     async fn len(&self) -> io::Result<u64> {
         Ok(self.content.lock().len() as u64)

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use rangemap::RangeSet;
 use tokio::time::{Instant, timeout_at};
+use waymark_macros::async_impl;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
@@ -67,7 +67,7 @@ async fn read_from(
     Ok(BundleFindings { damaged: damaged.into_iter().collect(), ..findings })
 }
 
-#[async_trait]
+#[async_impl]
 impl BundleAdmin for Broker {
     async fn verify_bundles(
         &self,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::{OptionFuture, join_all};
 use tokio::time::{Instant, sleep, timeout_at};
+use waymark_macros::boxed;
 use waymark_node_consensus::{ProposeError, StatusRequest};
 use waymark_node_state::catalog::{Catalog, TopicPhase};
 use waymark_node_state::{CatalogCommand, Command, Refusal, Reply};
@@ -35,6 +36,7 @@ pub(crate) struct Barrier {
 impl BrokerCore {
     /// Changes the catalog and waits until the change is applied locally. Retries an idempotent
     /// command while its outcome is unknown and the deadline allows.
+    #[boxed]
     pub(crate) async fn change_catalog(
         &self,
         command: CatalogCommand,
@@ -174,6 +176,7 @@ impl BrokerCore {
 
     /// Waits until the local catalog includes everything committed before the call. Calls that
     /// arrive while a barrier is in flight share the next one.
+    #[boxed]
     pub(crate) async fn catalog_barrier(&self, deadline: Instant) -> Result<(), Failure> {
         let late = || failure(FailureCode::NoQuorum, "the catalog was not reached in time");
         let ticket = self.barrier.asked.fetch_add(1, Ordering::Relaxed) + 1;

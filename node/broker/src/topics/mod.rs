@@ -22,12 +22,12 @@ mod plan;
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 pub(super) use catalog::Barrier;
 pub(super) use create::Creation;
 use create::is_implied;
 use plan::{grown, resettled};
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_state::{Catalog, CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
@@ -64,7 +64,7 @@ impl Broker {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl TopicAdmin for Broker {
     async fn topic(&self, named: &NamedTopic) -> Result<Topic, Failure> {
         self.core.topic(named).await

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::future::try_join_all;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
@@ -105,7 +105,7 @@ fn has_never_joined(shard: &Shard, commit: &CommitOffsets) -> bool {
             .read(|state| state.group(&commit.group).is_none_or(|group| group.members.is_empty()))
 }
 
-#[async_trait]
+#[async_impl]
 impl TransactionAdmin for Broker {
     async fn may_have_transactions(&self) -> bool {
         let is_active = || self.core.is_active(Feature::Transactions);

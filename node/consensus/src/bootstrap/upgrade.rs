@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use futures::FutureExt;
 use futures::future::join_all;
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::command::TopologyChange;
 use waymark_node_state::feature::UnknownFeature;
@@ -85,6 +86,7 @@ impl Consensus {
     }
 
     /// Queries every node of the cluster for the program it runs.
+    #[boxed]
     pub async fn programs(&self, deadline: Instant) -> Programs {
         let ask = |node: NodeId| async move {
             let reported = self.node_report(node, &StatusRequest::default(), deadline).await;
@@ -103,6 +105,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When a node is down or too old, or a step fails. The next call resumes from that step.
+    #[boxed]
     pub async fn finish_upgrade(&self, deadline: Instant) -> Result<Features, UpgradeError> {
         let context = &self.context;
         let programs = self.programs(deadline).await;

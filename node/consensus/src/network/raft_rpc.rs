@@ -15,6 +15,7 @@ use openraft::raft::{
 };
 use openraft::storage::RaftStateMachine;
 use tokio::sync::oneshot;
+use waymark_macros::async_impl;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_storage::raft_record::LogId;
@@ -68,7 +69,7 @@ pub trait RaftRpc: Send + Sync + 'static {
     ) -> Result<SnapshotResponse<C>, ReplicaStopped>;
 }
 
-#[async_trait]
+#[async_impl]
 impl<SM> RaftRpc for openraft::Raft<C, SM>
 where
     SM: RaftStateMachine<C, SnapshotData = Manifest> + Send + Sync + 'static,
@@ -209,7 +210,7 @@ pub trait SegmentFiles: Send + Sync + Debug + 'static {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl SegmentFiles for ShardStore {
     async fn missing(&self, manifest: &Bytes) -> Result<Vec<MissingRange>, StoreError> {
         ReplicaStore::missing(self, manifest).await

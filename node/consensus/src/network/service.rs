@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
+use waymark_macros::async_impl;
 use waymark_node_state::Features;
 use waymark_proto::ids::{ClusterId, NodeId, ShardId};
 use waymark_proto::peer;
@@ -126,7 +127,7 @@ pub(super) fn job(head: &peer::ManifestHead, manifest: Bytes) -> Result<Job, Sta
     })
 }
 
-#[async_trait::async_trait]
+#[async_impl]
 impl Peer for PeerService {
     type AppendStream = BoxStream<'static, Result<peer::AppendFrame, Status>>;
     type HeartbeatsStream = BoxStream<'static, Result<peer::HeartbeatsResponse, Status>>;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout_at};
+use waymark_macros::boxed;
 use waymark_proto::ids::{NodeId, ReplicaKey, TopicPartition};
 
 use super::context::{Consensus, NodeContext, UnfinishedErasure};
@@ -21,6 +22,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When the node does not answer.
+    #[boxed]
     pub async fn erase(
         &self,
         node: NodeId,

@@ -7,8 +7,8 @@
 use std::fmt::{self, Debug};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use tokio::time::{Instant, sleep};
+use waymark_macros::async_impl;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_storage::journal::{Hole, Journal, JournalError, ShardLog};
@@ -267,7 +267,7 @@ impl LogRepairer {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl EntryRepair for LogRepairer {
     async fn repair(&self, from: u64, to: u64) -> Option<u64> {
         let until = Instant::now() + READ_PATIENCE;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, sleep, timeout};
+use waymark_macros::boxed;
 use waymark_node_base::coverage_marks::mark;
 use waymark_proto::ids::{NodeId, ReplicaId};
 
@@ -32,6 +33,7 @@ impl Shard {
     ///
     /// # Errors
     /// When this node does not lead, or the target lags.
+    #[boxed]
     pub async fn transfer_to(&self, node: NodeId) -> Result<(), ProposeError> {
         let core = &self.core;
         let members = self.progress();

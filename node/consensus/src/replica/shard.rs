@@ -16,6 +16,7 @@ use openraft::raft::ClientWriteResponse;
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout_at};
+use waymark_macros::boxed;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::metrics::Counter;
 use waymark_node_base::mutants;
@@ -155,6 +156,7 @@ impl Shard {
     ///
     /// # Errors
     /// See [`ProposeError`].
+    #[boxed]
     pub async fn propose(
         &self,
         command: Command,
@@ -222,6 +224,7 @@ impl Shard {
     ///
     /// # Errors
     /// When another node leads, or no quorum answers in time.
+    #[boxed]
     pub async fn read_barrier(&self, deadline: Instant) -> Result<(), ProposeError> {
         let no_quorum = || ProposeError::NoQuorum(self.id());
         let asked =
@@ -247,6 +250,7 @@ impl Shard {
     ///
     /// # Errors
     /// As [`Shard::read_barrier`].
+    #[boxed]
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, ProposeError> {
         self.read_barrier(deadline).await?;
         Ok(self.applied_index().unwrap_or(0))

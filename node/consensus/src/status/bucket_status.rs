@@ -2,6 +2,7 @@
 //! the state here.
 
 use tokio::time::{Instant, timeout_at};
+use waymark_macros::boxed;
 use waymark_node_storage::bucket::names;
 use waymark_proto::ids::{NodeId, TopicPartition};
 
@@ -26,6 +27,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When the node does not answer in time.
+    #[boxed]
     pub async fn await_uploads(
         &self,
         node: NodeId,
@@ -44,6 +46,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When the node does not answer in time.
+    #[boxed]
     pub async fn probe_bucket(
         &self,
         node: NodeId,

@@ -5,6 +5,7 @@
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
+use waymark_macros::boxed;
 use waymark_node_storage::shard_store::SegmentInfo;
 use waymark_proto::ids::{NodeId, TopicPartition};
 
@@ -24,6 +25,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When the node does not answer in time.
+    #[boxed]
     pub async fn positions(
         &self,
         node: NodeId,

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_node_state::share::ShareKey;
 use waymark_proto::ids::NodeId;
 
@@ -16,6 +17,7 @@ impl Consensus {
     ///
     /// # Errors
     /// When the node does not answer in time.
+    #[boxed]
     pub async fn share_statuses(
         &self,
         node: NodeId,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use openraft::async_runtime::{Instant as _, WatchReceiver};
 use tokio::time::sleep;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::catalog::NodePhase;
 use waymark_node_state::majority;
@@ -152,6 +153,7 @@ fn is_level(shard: &Shard, node: NodeId, heartbeat: Duration) -> bool {
 
 impl Consensus {
     /// Hands every leadership over to a replica that is up to date (S13).
+    #[boxed]
     pub async fn hand_over(&self) {
         let shards = self.context.replicas.all();
         join_all(shards.iter().map(|shard| hand_over(&self.context, shard))).await;

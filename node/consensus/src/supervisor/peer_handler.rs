@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::time::Instant;
+use waymark_macros::async_impl;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_state::Features;
@@ -34,7 +34,7 @@ use crate::status::{bucket_status, offset_positions, report_builder, share_statu
 #[derive(Debug, Clone)]
 pub(crate) struct NodePeerHandler(pub(crate) Arc<NodeContext>);
 
-#[async_trait]
+#[async_impl]
 impl PeerHandler for NodePeerHandler {
     fn raft(&self, shard: ShardId, to: ReplicaId) -> Option<Arc<dyn RaftRpc>> {
         let shard = self.0.replicas.get(shard)?;

@@ -9,6 +9,7 @@ mod session;
 use futures::future::join_all;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
+use waymark_macros::async_impl;
 use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::groups::coordinator::{GroupSummary, MemberId, SharedGroups};
 use waymark_node_broker::limits::group_id;
@@ -28,7 +29,7 @@ use super::refusal::{invalid, refuse};
 use super::topic_refs::{bounded, bounded_groups};
 use crate::node_channels::NodeChannel;
 
-#[async_trait::async_trait]
+#[async_impl]
 impl GroupService for Api {
     type SessionStream = ReceiverStream<Result<v1::CoordinatorUpdate, Status>>;
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use tonic::{Request, Response, Status};
+use waymark_macros::async_impl;
 use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::admin::ConfigOperation;
 use waymark_node_broker::limits::group_id;
@@ -28,7 +29,7 @@ use super::refusal::refuse;
 use super::status::whole_call;
 use super::topic_refs::bounded;
 
-#[async_trait::async_trait]
+#[async_impl]
 impl ShareService for Api {
     async fn heartbeat(
         &self,

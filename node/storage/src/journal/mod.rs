@@ -63,6 +63,7 @@ use std::cmp::Ordering;
 use std::io;
 use std::sync::Arc;
 
+use waymark_macros::boxed;
 use waymark_node_config::{JournalSection, Size, StoreSection};
 use waymark_proto::ids::ReplicaKey;
 
@@ -174,6 +175,7 @@ impl Journal {
     /// On an I/O error, if no flush is readable, or if the journal is not the expected one or has a
     /// newer format. Except after an I/O error, nothing has been written. Other damage is not an
     /// error: see [`Journal::doubtful`] and [`ShardLog::holes`].
+    #[boxed]
     pub async fn open(disk: Arc<dyn Disk>, options: JournalOptions) -> Result<Self, JournalError> {
         let options = options.within_bounds();
         let expected = options.expected;

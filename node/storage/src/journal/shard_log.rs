@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_proto::ids::{ReplicaKey, ShardId};
 
@@ -214,6 +215,7 @@ impl ShardLog {
     ///
     /// # Errors
     /// On a damaged entry.
+    #[boxed]
     pub async fn read_for_peer(
         &self,
         indexes: Range<u64>,
@@ -228,6 +230,7 @@ impl ShardLog {
     ///
     /// # Errors
     /// If an entry matches neither a hole nor an existing entry, or the journal has failed.
+    #[boxed]
     pub async fn fill_holes(&self, entries: Vec<LogEntry>) -> Result<(), JournalError> {
         let stats = &self.handle.shared.stats;
         let count = entries.len() as u64;

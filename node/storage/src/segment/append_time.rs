@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use waymark_macros::boxed;
 use waymark_proto::ids::TopicPartition;
 
 use super::frame::{HEAD, Head};
@@ -24,6 +25,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On damage, or if the offset is outside the stored range.
+    #[boxed]
     pub async fn append_time(
         &self,
         at: TopicPartition,

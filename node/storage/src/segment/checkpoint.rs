@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::rows::PartitionExtent;
 use waymark_proto::ids::{ReplicaKey, TopicPartition};
@@ -196,6 +197,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On an I/O error. The previous checkpoint remains valid.
+    #[boxed]
     pub async fn write_checkpoint(self: &Arc<Self>, cut: Cut) -> Result<Checkpoint, StoreError> {
         let began = Instant::now();
         let written = self.write_cut(cut).await;

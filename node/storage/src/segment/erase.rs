@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use waymark_macros::boxed;
 use waymark_proto::ids::TopicPartition;
 
 use super::damage::ASIDE;
@@ -23,6 +24,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On an I/O error, or with [`StoreError::StillThere`] if a file has to stay for now.
+    #[boxed]
     pub async fn remove_leftovers(&self, partitions: &[TopicPartition]) -> Result<(), StoreError> {
         let _turn = self.io.lock().await;
         for at in partitions {

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 
 use bytes::{Buf, Bytes};
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 
 use super::check::READ_BYTES;
@@ -56,6 +57,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// When the manifest does not decode.
+    #[boxed]
     pub async fn missing(&self, encoded: &Bytes) -> Result<Vec<MissingRange>, StoreError> {
         let manifest = self.open_manifest(encoded)?;
         let mut missing = Vec::new();
@@ -154,6 +156,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On damage or an I/O error.
+    #[boxed]
     pub async fn write_pulled(
         &self,
         range: &MissingRange,
@@ -217,6 +220,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// If data is still missing, or on an I/O error.
+    #[boxed]
     pub async fn install(&self, encoded: Bytes) -> Result<Checkpoint, StoreError> {
         let manifest = self.open_manifest(&encoded)?;
         // Lock first: a repair that finishes discards the pulled bytes of its segment.

@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 
 use super::key::SegmentKey;
@@ -27,6 +28,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// If the segment is gone or the range is damaged.
+    #[boxed]
     pub async fn read_segment(
         &self,
         key: SegmentKey,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use tokio::task::yield_now;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 
@@ -22,6 +23,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On damage.
+    #[boxed]
     pub async fn batch_at_time(
         &self,
         at: TopicPartition,
@@ -54,6 +56,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On damage, or if the range is not fully stored.
+    #[boxed]
     pub async fn digest(
         &self,
         at: TopicPartition,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::FRAME_OVERHEAD;
 use waymark_proto::ids::TopicPartition;
@@ -205,6 +206,7 @@ impl ReplicaStore {
 
     /// Continues a read in a segment, taking each referenced body as a buffer of its own. Returns
     /// `false` when the read is complete.
+    #[boxed]
     async fn read_file(
         &self,
         mut rest: Stretch,

@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 
 use super::damage::MOST_ASIDE;
@@ -58,6 +59,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On an I/O error, or if the disk has no room for a copy of the segment.
+    #[boxed]
     pub async fn rebuild(self: &Arc<Self>, key: SegmentKey) -> Result<Option<Rebuild>, StoreError> {
         // Prevents the folder from being removed meanwhile and then recreated for nothing.
         let _turn = self.io.lock().await;
@@ -175,6 +177,7 @@ impl Rebuild {
     ///
     /// # Errors
     /// If the data is corrupt, in which case another peer may help, or on an I/O error.
+    #[boxed]
     pub async fn take(&mut self, data: Bytes) -> Result<(), StoreError> {
         self.given.extend_from_slice(&data);
         if mutants::planted!("repair-unverified") {
@@ -242,6 +245,7 @@ impl Rebuild {
     /// # Errors
     /// On an I/O error, or if the segment was truncated meanwhile. The old file then stays, and the
     /// repair must be retried.
+    #[boxed]
     pub async fn finish(mut self) -> Result<Rebuilt, StoreError> {
         let replica = Arc::clone(&self.replica);
         self.sync_fresh().await?;

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::{FRAME_OVERHEAD, StampedBatch};
 use waymark_proto::ids::{ReplicaKey, TopicPartition};
@@ -286,6 +287,7 @@ impl ReplicaStore {
     }
 
     /// Opens a new handle for a segment, including its references.
+    #[boxed]
     pub(super) async fn open_segment(
         &self,
         key: SegmentKey,

@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_proto::ids::ReplicaKey;
 
@@ -31,6 +32,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// If the manifest is invalid, or on an I/O error.
+    #[boxed]
     pub async fn begin_pull(&self, encoded: &Bytes) -> Result<(), StoreError> {
         if self.known().pulling.as_ref() == Some(encoded) {
             return Ok(());
@@ -45,6 +47,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On an I/O error.
+    #[boxed]
     pub async fn settle_pulled(&self) -> Result<(), StoreError> {
         let unsettled = |pulled: &Pulled| pulled.settled < pulled.to;
         let due: Vec<(SegmentKey, u64)> = {

@@ -5,6 +5,7 @@ use std::iter::zip;
 use std::sync::Arc;
 
 use tokio::sync::OnceCell;
+use waymark_macros::boxed;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 
@@ -143,6 +144,7 @@ impl ReplicaStore {
     }
 
     /// Writes a segment's frames through one handle, so that an uncached handle costs one sync.
+    #[boxed]
     async fn write_segment(&self, due: Unwritten, pass: WritePass) -> Result<(), StoreError> {
         let Unwritten { key, end } = due;
         let Some(from) = self.known().segment(key).map(|segment| segment.written) else {

@@ -31,7 +31,7 @@ pub(crate) fn read_everything(sim: &mut SimRun) -> Result<(), Broken> {
 
 /// Reads every partition back and compares its `copies` replicas. `done` counts the finished
 /// partitions, and `trouble` holds the latest error.
-pub(crate) async fn read_back(
+pub async fn read_back(
     mut client: Box<dyn LogClient>,
     partitions: u32,
     copies: u32,

@@ -3,7 +3,7 @@
 pub mod ack_checker;
 pub(crate) mod bucket_checker;
 mod expected_log_lines;
-pub(crate) mod final_read;
+pub mod final_read;
 pub mod lateness;
 pub mod log_lines;
 pub(crate) mod membership_checker;

@@ -67,18 +67,17 @@ fn empty(hosts: &mut SimHosts, nodes: &[u32]) {
 }
 
 /// Returns the number of acknowledged offset commits.
-pub(crate) fn commits(history: &History) -> usize {
+pub fn commits(history: &History) -> usize {
     let all = spans(&history.snapshot());
     let commits = all.iter().filter(|span| matches!(span.what, Call::Commit { .. }));
     commits.filter(|span| span.answer() == Some(Answer::Done)).count()
 }
 
 /// Checks that no record, but at least one commit, was acknowledged beyond the given counts.
-pub(crate) fn check_full(
-    history: &History,
-    records: usize,
-    committed: usize,
-) -> Result<(), String> {
+///
+/// # Errors
+/// If either does not hold.
+pub fn check_full(history: &History, records: usize, committed: usize) -> Result<(), String> {
     let taken = history.acknowledged() - records;
     if taken > 0 {
         return Err(format!("{taken} records were taken while a majority of disks is full"));

@@ -4,7 +4,7 @@
 mod audit;
 mod compaction;
 pub mod declaration;
-pub(crate) mod disk_full;
+pub mod disk_full;
 pub(crate) mod disk_replacement;
 mod elastic;
 mod exchanged_addresses;

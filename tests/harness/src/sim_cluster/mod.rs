@@ -16,7 +16,7 @@ mod member;
 pub mod node_client;
 pub(crate) mod operator;
 mod processes;
-pub(crate) mod real;
+pub mod real;
 mod segment_rot;
 mod settings;
 pub(crate) mod side_topics;

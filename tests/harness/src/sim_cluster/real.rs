@@ -13,17 +13,17 @@ use crate::log_client::{Clients, LogClient};
 
 /// Clients of a real cluster.
 #[derive(Debug)]
-pub(crate) struct RealClients {
+pub struct RealClients {
     /// The bootstrap addresses.
-    pub(crate) bootstrap: Vec<String>,
+    pub bootstrap: Vec<String>,
 }
 
 impl RealClients {
     /// The topic that they write and read.
-    pub(crate) const TOPIC: &str = super::TOPIC;
+    pub const TOPIC: &str = super::TOPIC;
 
     /// Returns a client whose calls may each take `patience`, as comparing large replicas does.
-    pub(crate) fn patient(&self, seed: u64, patience: Duration) -> Box<dyn LogClient> {
+    pub fn patient(&self, seed: u64, patience: Duration) -> Box<dyn LogClient> {
         Box::new(WaymarkClient::real(self.bootstrap.clone(), seed).waiting(patience))
     }
 }

@@ -239,31 +239,33 @@ impl SimHosts {
             if holds() {
                 return Ok(true);
             }
-            self.step()?;
-            let it = &self.cluster;
-            let changed = it.bucket().map(|bucket| bucket.advance(self.sim.elapsed()));
-            let durable = it.wrongly_held_for_durable().or_else(|| it.broken_reference());
-            let bound = it.beyond_bounds();
-            let snapshots = it.snapshots();
-            self.view.check(&snapshots, &it.acks(), NodeViolations { durable, bound });
-            if let Err(found) = self.members.check(it, &snapshots) {
-                self.view.find(found.id, found.evidence);
-            }
-            if let Err(evidence) = self.objects.check(it, &snapshots, &changed.unwrap_or_default())
-            {
-                self.view.find("S36", evidence);
-            }
-            if let Some(found) = self.view.found().first() {
-                return Err(Broken(found.to_string()));
-            }
-            match deterministic_libc::panics() {
-                0 => {}
-                panics => {
-                    return Err(Broken(format!("{panics} panics at {:?}", self.sim.elapsed())));
-                }
-            }
+            self.checked_step()?;
         }
         Ok(holds())
+    }
+
+    fn checked_step(&mut self) -> Result<(), Broken> {
+        self.step()?;
+        let cluster = &self.cluster;
+        let changed = cluster.bucket().map(|bucket| bucket.advance(self.sim.elapsed()));
+        let durable = cluster.wrongly_held_for_durable().or_else(|| cluster.broken_reference());
+        let bound = cluster.beyond_bounds();
+        let snapshots = cluster.snapshots();
+        self.view.check(&snapshots, &cluster.acks(), NodeViolations { durable, bound });
+        if let Err(found) = self.members.check(cluster, &snapshots) {
+            self.view.find(found.id, found.evidence);
+        }
+        if let Err(evidence) = self.objects.check(cluster, &snapshots, &changed.unwrap_or_default())
+        {
+            self.view.find("S36", evidence);
+        }
+        if let Some(found) = self.view.found().first() {
+            return Err(Broken(found.to_string()));
+        }
+        match deterministic_libc::panics() {
+            0 => Ok(()),
+            panics => Err(Broken(format!("{panics} panics at {:?}", self.sim.elapsed()))),
+        }
     }
 
     /// Runs the simulation until the condition holds or `most` elapses.

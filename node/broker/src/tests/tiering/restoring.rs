@@ -2,8 +2,8 @@
 
 use std::io;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use waymark_macros::async_impl;
 use waymark_node_consensus::Shard;
 use waymark_node_storage::backup::{
     BackupError, BucketBackup, OpenBackup, ShardManifest, ShardSource,
@@ -14,7 +14,7 @@ use crate::admin::{BackupAdmin as _, SegmentKey};
 
 struct IdleShard(Shard, ShardManifest);
 
-#[async_trait]
+#[async_impl]
 impl ShardSource for IdleShard {
     fn manifest(&self) -> &ShardManifest {
         &self.1

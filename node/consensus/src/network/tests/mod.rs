@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::AppendEntriesRequest;
@@ -27,6 +26,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
+use waymark_macros::async_impl;
 use waymark_node_state::{Features, Reply};
 use waymark_node_storage::raft_record as record;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
@@ -145,7 +145,7 @@ struct FakeHost {
     heard: AtomicU64,
 }
 
-#[async_trait]
+#[async_impl]
 impl PeerHandler for FakeHost {
     fn raft(&self, shard: ShardId, to: ReplicaId) -> Option<Arc<dyn RaftRpc>> {
         if to != replica(self.node) {

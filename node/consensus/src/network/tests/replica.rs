@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -15,6 +14,7 @@ use openraft::raft::{
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Duration, sleep};
+use waymark_macros::async_impl;
 use waymark_node_storage::raft_record::LogId;
 use waymark_node_storage::shard_store::{MissingRange, StoreError};
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
@@ -63,7 +63,7 @@ impl FakeReplica {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl RaftRpc for FakeReplica {
     fn stream_append(
         &self,
@@ -168,7 +168,7 @@ impl FakeFiles {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl SegmentFiles for FakeFiles {
     async fn missing(&self, manifest: &Bytes) -> Result<Vec<MissingRange>, StoreError> {
         let mut segments = self.segments.lock();

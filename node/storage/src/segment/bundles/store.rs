@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use waymark_macros::boxed;
 use waymark_node_base::compute::Compute;
 use waymark_node_config::BucketSection;
 use waymark_node_state::tiering::Bundle;
@@ -183,6 +184,7 @@ impl BundleStore {
     ///
     /// # Errors
     /// If the request fails, or the object is missing or wrong.
+    #[boxed]
     pub async fn list(
         &self,
         folder: PartitionFolder,
@@ -201,6 +203,7 @@ impl BundleStore {
     ///
     /// # Errors
     /// If the request fails, or the object is missing or wrong.
+    #[boxed]
     pub async fn download_list(
         &self,
         folder: PartitionFolder,
@@ -217,6 +220,7 @@ impl BundleStore {
     ///
     /// # Errors
     /// If the request fails, or the object is missing or wrong.
+    #[boxed]
     pub async fn download_chunk(
         &self,
         folder: PartitionFolder,
@@ -250,6 +254,7 @@ impl BundleStore {
     ///
     /// # Errors
     /// If a request fails, or an object is missing or wrong.
+    #[boxed]
     pub async fn verify(
         &self,
         folder: PartitionFolder,

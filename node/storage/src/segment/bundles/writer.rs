@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 use tokio_util::task::AbortOnDropHandle;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::FRAME_OVERHEAD;
 use waymark_node_state::compaction::RewrittenBatch;
@@ -55,6 +56,7 @@ impl BundleStore {
     ///
     /// # Errors
     /// If the bundle's list or its last chunk cannot be read.
+    #[boxed]
     pub async fn extend(
         &self,
         folder: PartitionFolder,
@@ -184,6 +186,7 @@ impl BundleWriter {
     ///
     /// # Errors
     /// If an object cannot be uploaded, or reads back differently.
+    #[boxed]
     pub async fn finish(mut self, date_ms: i64) -> Result<Bundle, BucketError> {
         self.end_chunk();
         self.end_part().await?;

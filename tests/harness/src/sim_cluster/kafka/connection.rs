@@ -32,7 +32,8 @@ impl KafkaConnection {
         connect(dial, node).await.map(Self::over)
     }
 
-    pub(crate) fn over(stream: BoxedIo) -> Self {
+    /// Speaks over a stream that is already open.
+    pub fn over(stream: BoxedIo) -> Self {
         Self { stream, session: ReaderSession::default(), sent: 0, answered: 0 }
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 
 use super::disk::delete_all;
@@ -72,6 +73,7 @@ impl BackupLock {
     /// # Errors
     /// If the bucket is not the cluster's, fails or ignores conditions, the index cannot be used,
     /// or another run has the lock and this one does not take over.
+    #[boxed]
     pub async fn begin(&mut self, takes_over: bool) -> Result<OpenBackup, BackupError> {
         self.backup.check_claim().await?;
         self.take(takes_over).await?;
@@ -150,6 +152,7 @@ impl BackupLock {
     ///
     /// # Errors
     /// If the bucket fails, or another run has the lock and this one does not take over.
+    #[boxed]
     pub async fn delete(&mut self, takes_over: bool) -> Result<(), BackupError> {
         self.take(takes_over).await?;
         let (folder, mut names) = (self.folder(), Vec::new());

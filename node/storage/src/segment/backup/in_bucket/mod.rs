@@ -29,6 +29,7 @@ mod replacement;
 use std::sync::Arc;
 use std::time::Duration;
 
+use waymark_macros::boxed;
 use waymark_proto::ids::ClusterId;
 
 pub use self::disk::BucketDisk;
@@ -123,6 +124,7 @@ impl BucketBackup {
     ///
     /// # Errors
     /// If the bucket fails, or the index is damaged or of a newer format.
+    #[boxed]
     pub async fn open(&self) -> Result<OpenBackup, BackupError> {
         let (number, backup) = self.folder.load().await?;
         let object_bytes = CHUNKS_PER_OBJECT * self.store.settings().chunk_bytes.0;

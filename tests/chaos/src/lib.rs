@@ -35,14 +35,14 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::task::LocalSet;
+use waymark_harness::history::{Event, History};
+use waymark_harness::plan::Plan;
+use waymark_harness::scenarios::profile::Profile;
 
 use self::cluster::ChaosCluster;
 pub use self::faults::ChaosFault;
 use self::kafka::LibraryPrograms;
 use self::namespaces::Namespaces;
-use crate::history::{Event, History};
-use crate::plan::Plan;
-use crate::scenarios::profile::Profile;
 
 /// Nodes of the cluster.
 const NODES: u32 = 3;
@@ -125,7 +125,7 @@ impl Chaos {
             Namespaces::Shared(reason) => {
                 if let ChaosScenario::Faults { .. } = self.story {
                     println!(
-                        "no namespaces of its own ({reason}): no link is cut or slowed, no disk filled; the rest is done"
+                        "skipped: no link is cut or slowed, and no disk filled, because the run has no namespaces ({reason})"
                     );
                     println!(
                         "full disks are simulated, by a quota: {}",

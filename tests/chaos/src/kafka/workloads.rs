@@ -10,8 +10,8 @@ use rand::Rng;
 
 use super::history::{CopySource, NamedPartition, PolledRecord};
 use super::worker::{ClientFailed, KafkaWorker, OutgoingRecord};
-use crate::chaos::NODES;
-use crate::chaos::cluster::rack;
+use crate::NODES;
+use crate::cluster::rack;
 
 /// The topic that all producers write, and all groups read.
 pub(super) const INPUTS: &str = "inputs";

@@ -9,12 +9,12 @@ use rand::Rng;
 use tokio::time::sleep;
 
 use super::history::{PolledDelivery, RequestedOutcome, ShareGroupHistory};
-use crate::chaos::kafka::history::PolledRecord;
-use crate::chaos::kafka::worker::{ClientFailed, KafkaWorker};
-use crate::chaos::kafka::workloads::{INPUTS, STEPS_OF_A_CLIENT, expect_inputs, note_progress};
+use crate::kafka::history::PolledRecord;
+use crate::kafka::worker::{ClientFailed, KafkaWorker};
+use crate::kafka::workloads::{INPUTS, STEPS_OF_A_CLIENT, expect_inputs, note_progress};
 
 /// The workers of each library's group.
-pub(in crate::chaos::kafka) const SHARE_WORKERS: u32 = 2;
+pub(in crate::kafka) const SHARE_WORKERS: u32 = 2;
 pub(super) const LOCK_DURATION: Duration = Duration::from_secs(4);
 pub(super) const DELIVERY_LIMIT: u32 = 5;
 /// One record in so many is always released. Its last attempt takes a fetch of its own.
@@ -23,7 +23,7 @@ const ONE_REJECTED_IN: u64 = 29;
 const ONE_RELEASED_IN: u64 = 17;
 
 /// Runs one client after the other, until the run has seen its group finish the last input.
-pub(in crate::chaos::kafka) async fn consume_shares(mut worker: KafkaWorker) {
+pub(in crate::kafka) async fn consume_shares(mut worker: KafkaWorker) {
     expect_inputs(&worker);
     while !worker.run.are_shares_ending.get() {
         worker.finished += u32::from(run_client(&mut worker).await.is_ok());

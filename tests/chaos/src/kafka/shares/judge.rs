@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use waymark_harness::oracle::Violation;
+
 use super::history::{LetterOfRecord, PolledDelivery, RequestedOutcome, ShareGroupHistory};
 use super::workload::DELIVERY_LIMIT;
-use crate::chaos::kafka::history::{KafkaHistory, PolledRecord};
-use crate::chaos::kafka::judge::violation;
-use crate::chaos::kafka::workloads::INPUTS;
-use crate::oracle::Violation;
+use crate::kafka::history::{KafkaHistory, PolledRecord};
+use crate::kafka::judge::violation;
+use crate::kafka::workloads::INPUTS;
 
 /// Describes how a record breaks one promise.
 type RecordCheck = fn(&RecordInGroup<'_>) -> Option<String>;
@@ -28,7 +29,7 @@ struct RecordInGroup<'a> {
 }
 
 /// Returns one violation for each promise that a group breaks.
-pub(in crate::chaos::kafka) fn judge_shares(history: &KafkaHistory) -> Vec<Violation> {
+pub(in crate::kafka) fn judge_shares(history: &KafkaHistory) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (name, group) in &history.share_groups {
         let records = by_record(history, group);

@@ -13,15 +13,15 @@ const BUILT_IN: &str = "WAYMARK_CHAOS_PROGRAMS";
 
 /// The programs of a run; by default there are none.
 #[derive(Debug, Default)]
-pub(in crate::chaos) struct LibraryPrograms {
-    pub(in crate::chaos) paths: Vec<PathBuf>,
+pub(crate) struct LibraryPrograms {
+    pub(crate) paths: Vec<PathBuf>,
     /// Their folder, if this process has built them.
     built: Option<TempDir>,
 }
 
 impl LibraryPrograms {
     /// Builds the programs, unless the process that started this one has done so.
-    pub(in crate::chaos) fn build() -> io::Result<Self> {
+    pub(crate) fn build() -> io::Result<Self> {
         if let Some(folder) = env::var_os(BUILT_IN) {
             return Self::listed(Path::new(&folder), None);
         }
@@ -43,7 +43,7 @@ impl LibraryPrograms {
     }
 
     /// Keeps only the named libraries, or all if none is named.
-    pub(in crate::chaos) fn only(mut self, names: &[String]) -> io::Result<Self> {
+    pub(crate) fn only(mut self, names: &[String]) -> io::Result<Self> {
         if let Some(unknown) =
             names.iter().find(|name| !self.paths.iter().any(|path| path.ends_with(name)))
         {
@@ -55,7 +55,7 @@ impl LibraryPrograms {
     }
 
     /// Returns the variable by which another process finds the programs.
-    pub(in crate::chaos) fn variable(&self) -> Option<(&str, &Path)> {
+    pub(crate) fn variable(&self) -> Option<(&str, &Path)> {
         self.built.as_ref().map(|folder| (BUILT_IN, folder.path()))
     }
 }

@@ -11,16 +11,16 @@ use kafka_protocol::protocol::StrBytes;
 use rand::Rng;
 use rand::rngs::SmallRng;
 use tokio::time::{sleep, timeout};
+use waymark_harness::sim_cluster::kafka::KafkaConnection;
 use waymark_proto::transport::{Dial as _, TcpDial};
 
 use super::KafkaLoad;
 use super::worker::KafkaWorker;
 use super::workloads::{INPUTS, PARTITIONS, PIPELINE, inputs};
-use crate::chaos::cluster::ChaosCluster;
-use crate::chaos::faults::another;
-use crate::chaos::network::Endpoint;
-use crate::chaos::runner::in_time;
-use crate::sim_cluster::kafka::KafkaConnection;
+use crate::cluster::ChaosCluster;
+use crate::faults::another;
+use crate::network::Endpoint;
+use crate::runner::in_time;
 
 const TRY_AGAIN: Duration = Duration::from_millis(500);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ struct Aim {
 
 impl KafkaLoad {
     /// Cuts the link, and lets a producer of each library send. Returns the cut directions.
-    pub(in crate::chaos) async fn cut_coordinator(
+    pub(crate) async fn cut_coordinator(
         &self,
         cluster: &ChaosCluster,
         random: &mut SmallRng,

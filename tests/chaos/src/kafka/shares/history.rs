@@ -3,7 +3,7 @@
 use std::fmt;
 use std::rc::Rc;
 
-use crate::chaos::kafka::history::PolledRecord;
+use crate::kafka::history::PolledRecord;
 
 /// What a member asks for a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(super) struct LetterOfRecord {
 
 /// The history of one share group.
 #[derive(Debug, Default)]
-pub(in crate::chaos::kafka) struct ShareGroupHistory {
+pub(in crate::kafka) struct ShareGroupHistory {
     pub(super) deliveries: Vec<PolledDelivery>,
     /// Read after the group has ended.
     pub(super) letters: Vec<LetterOfRecord>,

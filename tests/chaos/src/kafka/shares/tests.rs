@@ -4,10 +4,8 @@ use super::history::RequestedOutcome::{self, Accept, Reject, Release};
 use super::history::{LetterOfRecord, PolledDelivery, ShareGroupHistory};
 use super::judge::judge_shares;
 use super::workload::DELIVERY_LIMIT;
-use crate::chaos::kafka::history::{
-    KafkaHistory, NamedPartition, PolledRecord, SendOutcome, SentRecord,
-};
-use crate::chaos::kafka::workloads::INPUTS;
+use crate::kafka::history::{KafkaHistory, NamedPartition, PolledRecord, SendOutcome, SentRecord};
+use crate::kafka::workloads::INPUTS;
 
 const PARTITION: NamedPartition = NamedPartition { topic: INPUTS, index: 0 };
 const ACCEPTED: u64 = 0;

@@ -10,7 +10,6 @@ use indicatif::ProgressBar;
 use waymark_client::{Client, ConsumerConfig, OffsetReset, OffsetSpec, StartAt};
 
 use super::producer::{TOPIC, VALUE, number, value};
-use crate::sim_cluster::translation::failed;
 
 /// Reading fails after this long without a record.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -134,15 +133,16 @@ impl Judge {
     ) -> io::Result<ReadOutcome> {
         let config = ConsumerConfig::default().enable_auto_commit(false).group_id("judges");
         let consumer = client.consumer(config.auto_offset_reset(OffsetReset::Earliest));
-        let consumer = consumer.map_err(failed)?;
+        let consumer = consumer.map_err(io::Error::other)?;
         let all = (0..).zip(&self.given).map(|(partition, _)| (TOPIC, number(partition)));
         let admin = client.admin();
-        let ends = admin.list_offsets(all.clone(), OffsetSpec::Latest).await.map_err(failed)?;
+        let ends =
+            admin.list_offsets(all.clone(), OffsetSpec::Latest).await.map_err(io::Error::other)?;
         let total: i64 = ends.iter().filter_map(|end| end.offset).sum();
-        consumer.assign_from(all, StartAt::Beginning).await.map_err(failed)?;
+        consumer.assign_from(all, StartAt::Beginning).await.map_err(io::Error::other)?;
         let total = u64::try_from(total).unwrap_or(0);
         while self.verdict.records < total {
-            let records = consumer.poll(PATIENCE).await.map_err(failed)?;
+            let records = consumer.poll(PATIENCE).await.map_err(io::Error::other)?;
             if records.is_empty() {
                 let read = self.verdict.records;
                 let why = format!("{read} of {total} records read, then none in {PATIENCE:?}");

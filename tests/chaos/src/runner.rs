@@ -11,21 +11,21 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
+use waymark_harness::checkers::final_read::read_back;
+use waymark_harness::context::around;
+use waymark_harness::history::History;
+use waymark_harness::log_client::{Clients, Hosts};
+use waymark_harness::oracle::judge;
+use waymark_harness::readers::Names;
+use waymark_harness::scenarios::disk_full::{check_full, commits};
+use waymark_harness::sim_cluster::real::RealClients;
+use waymark_harness::workload::{LastError, Load, Pace, prepare};
 
 use super::cluster::{ChaosCluster, Make, SPARE};
 use super::detection_stats::{Before, DetectionStats};
 use super::faults::{ChaosFault, Undo};
 use super::kafka::{KafkaLoad, KafkaVerdict};
 use super::{ChaosEnded, tiers};
-use crate::checkers::final_read::read_back;
-use crate::context::around;
-use crate::history::History;
-use crate::log_client::{Clients, Hosts};
-use crate::oracle::judge;
-use crate::readers::Names;
-use crate::scenarios::disk_full::{check_full, commits};
-use crate::sim_cluster::real::RealClients;
-use crate::workload::{LastError, Load, Pace, prepare};
 
 /// The range of pauses between faults, in milliseconds. A fault may start before the effects of the
 /// previous one are over.

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use waymark_harness::oracle::Violation;
+
 use super::history::{
     CommitState, KafkaHistory, NamedPartition, PolledRecord, SendOutcome, SentRecord,
 };
-use crate::oracle::Violation;
 
 /// Describes each case that breaks one promise.
 type Check = fn(&FinalLog<'_>) -> Vec<String>;

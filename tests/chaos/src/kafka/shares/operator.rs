@@ -7,27 +7,23 @@ use std::rc::Rc;
 
 use tokio::time::{Instant, sleep};
 use waymark_client::{Client, ClientConfig, ConsumerConfig, ConsumerRecord, GroupLag, StartAt};
+use waymark_harness::oracle::Violation;
 use waymark_proto::dead_letter;
 
 use super::history::LetterOfRecord;
 use super::workload::{DELIVERY_LIMIT, LOCK_DURATION};
-use crate::chaos::cluster::ChaosCluster;
-use crate::chaos::kafka::POLL_INTERVAL;
-use crate::chaos::kafka::worker::{SharedRun, parse_record};
-use crate::chaos::operations::insist;
-use crate::chaos::runner::PATIENCE;
-use crate::oracle::Violation;
-use crate::sim_cluster::translation::failed;
+use crate::cluster::ChaosCluster;
+use crate::kafka::POLL_INTERVAL;
+use crate::kafka::worker::{SharedRun, parse_record};
+use crate::operations::insist;
+use crate::runner::PATIENCE;
 
 /// The topic for the dead letters of all groups.
 const LETTERS: &str = "letters";
 const LETTER_PARTITIONS: i32 = 2;
 
 /// Gives a group its settings and its topic for dead letters.
-pub(in crate::chaos::kafka) async fn prepare_group(
-    cluster: &ChaosCluster,
-    group: &str,
-) -> io::Result<()> {
+pub(in crate::kafka) async fn prepare_group(cluster: &ChaosCluster, group: &str) -> io::Result<()> {
     let options = "-c errors.deadletterqueue.group.enable=true --if-not-exists";
     insist(cluster, &format!("topic create {LETTERS} -p {LETTER_PARTITIONS} {options}")).await?;
     let settings = [
@@ -45,23 +41,23 @@ pub(in crate::chaos::kafka) async fn prepare_group(
 }
 
 /// The calls that end the run of the share groups.
-pub(in crate::chaos::kafka) struct ShareOperator<'a> {
+pub(in crate::kafka) struct ShareOperator<'a> {
     client: Client,
     run: &'a SharedRun,
 }
 
 impl<'a> ShareOperator<'a> {
-    pub(in crate::chaos::kafka) async fn connect(
+    pub(in crate::kafka) async fn connect(
         cluster: &ChaosCluster,
         run: &'a SharedRun,
     ) -> io::Result<Self> {
         let client = Client::connect(ClientConfig::new(cluster.bootstrap())).await;
-        Ok(Self { client: client.map_err(failed)?, run })
+        Ok(Self { client: client.map_err(io::Error::other)?, run })
     }
 
     /// Waits until each group's start offsets have passed the last read. No member can tell that,
     /// because an acknowledgement without a confirmation may have finished its record or not.
-    pub(in crate::chaos::kafka) async fn await_groups(&self) -> Option<Violation> {
+    pub(in crate::kafka) async fn await_groups(&self) -> Option<Violation> {
         let groups: Vec<Rc<str>> = self.run.history.borrow().share_groups.keys().cloned().collect();
         let last_offsets = self.run.history.borrow().last_input_offsets();
         let deadline = Instant::now() + PATIENCE;
@@ -81,15 +77,15 @@ impl<'a> ShareOperator<'a> {
     }
 
     /// Adds all dead letters to the history.
-    pub(in crate::chaos::kafka) async fn read_letters(&self) -> io::Result<()> {
+    pub(in crate::kafka) async fn read_letters(&self) -> io::Result<()> {
         let config = ConsumerConfig::default().enable_auto_commit(false).group_id("judges");
-        let consumer = self.client.consumer(config).map_err(failed)?;
+        let consumer = self.client.consumer(config).map_err(io::Error::other)?;
         let partitions = (0..LETTER_PARTITIONS).map(|index| (LETTERS, index));
-        let ends = consumer.end_offsets(partitions.clone()).await.map_err(failed)?;
-        consumer.assign_from(partitions, StartAt::Beginning).await.map_err(failed)?;
+        let ends = consumer.end_offsets(partitions.clone()).await.map_err(io::Error::other)?;
+        consumer.assign_from(partitions, StartAt::Beginning).await.map_err(io::Error::other)?;
         for (partition, end) in ends {
             while !consumer.position(partition.clone()).is_ok_and(|position| position >= end) {
-                for letter in consumer.poll(POLL_INTERVAL).await.map_err(failed)? {
+                for letter in consumer.poll(POLL_INTERVAL).await.map_err(io::Error::other)? {
                     self.note_letter(&letter);
                 }
             }

@@ -18,7 +18,6 @@ use waymark_client::{
 };
 
 use super::super::runner::in_time;
-use crate::sim_cluster::translation::failed;
 
 pub(super) const TOPIC: &str = "arrivals";
 /// More than there are shards, so that some shards have two of them.
@@ -79,13 +78,14 @@ impl CatchUpProducer {
     }
 
     async fn try_open(bootstrap: Vec<String>, seed: u64, bytes: u64) -> io::Result<Self> {
-        let client = Client::connect(ClientConfig::new(bootstrap)).await.map_err(failed)?;
+        let client =
+            Client::connect(ClientConfig::new(bootstrap)).await.map_err(io::Error::other)?;
         let segment = (bytes / u64::from(PARTITIONS) / SEGMENTS).max(SMALLEST_SEGMENT);
         let topic = NewTopic::new(TOPIC).config("segment.bytes", segment.to_string());
         let topic = topic.partitions(number(PARTITIONS)).replication_factor(3);
-        client.admin().create_topic(topic).await.map_err(failed)?;
+        client.admin().create_topic(topic).await.map_err(io::Error::other)?;
         let config = ProducerConfig::default().delivery_timeout(DELIVERY).max_block(DELIVERY);
-        let producer = client.producer(config).await.map_err(failed)?;
+        let producer = client.producer(config).await.map_err(io::Error::other)?;
         Ok(Self { client, producer, seed, given: vec![0; PARTITIONS as usize] })
     }
 

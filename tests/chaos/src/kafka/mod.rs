@@ -29,6 +29,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, sleep, timeout};
+use waymark_harness::oracle::Violation;
 
 use self::history::{CommitState, PolledRecord, SendOutcome};
 use self::library::LibraryProgram;
@@ -41,7 +42,6 @@ use self::workloads::{INPUTS, PARTITIONS, TOPICS, WORKLOADS, partitions};
 use super::cluster::ChaosCluster;
 use super::operations::insist;
 use super::runner::{PATIENCE, in_time};
-use crate::oracle::Violation;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
