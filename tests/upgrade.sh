@@ -1,10 +1,12 @@
 #!/bin/bash
 # Upgrades a cluster from the program of each release and back, on this machine: real processes, real disks, under load.
 # Then shows with the first release faults that were mended since.
-# upgrade.sh [FOLDER]: builds those programs in FOLDER (about 5 GB; kept if named, so that the next run is short). Needs git.
+# upgrade.sh [--last] [FOLDER]: builds those programs in FOLDER, with 5 GB of room. A named folder keeps them, so that the next
+# run is short. With --last, only the upgrade from the last release runs. Needs git, with the history.
 set -eu
 # The commits of 0.1.0 to 0.4.0.
 releases=(4986300 055fb0d3 78b3cfb9 bbc98693)
+if [ "${1:-}" = --last ]; then releases=("${releases[@]: -1}") && shift; fi
 cd "$(dirname "$0")/.."
 folder=${1:-$(mktemp -d)}
 [ $# -gt 0 ] || trap 'rm -rf "$folder"' EXIT
@@ -18,12 +20,15 @@ for release in "${releases[@]}"; do
         git archive "$release" | tar -x -C "$folder/$release"
         cargo build --locked --manifest-path "$folder/$release/Cargo.toml" --target-dir "$folder/$release/target"
         cp "$folder/$release/target/debug/waymark" "$program"
+        rm -r "${folder:?}/$release"
     fi
     WAYMARK_RELEASED_PROGRAM=$program cargo test --locked --workspace --test e2e -- --nocapture --ignored one_by_one upgrade::
 done
+if [ ${#releases[@]} = 1 ]; then echo "The upgrade from the last release holds." && exit; fi
 
 # Each of these tests has to fail with the first release.
-for test in $(grep -v '^#' tests/mended.txt); do
+mended=$(grep -v '^#' tests/mended.txt)
+for test in $mended; do
     if WAYMARK_TESTED_PROGRAM=$folder/waymark-${releases[0]} cargo test --locked --workspace --test e2e -- --exact "$test"; then
         echo "$test holds with the first release, so it shows nothing that was mended" >&2
         exit 1

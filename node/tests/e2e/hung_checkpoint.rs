@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use waymark_client::{Client, NewTopic, ProducerConfig, ProducerRecord};
 
 use crate::cluster::{Cluster, PATIENCE, TOPIC, eventually};
+use crate::installation::report_unavailable;
 
 const SETTINGS: &str = "[cluster]\nshards_per_node = 1\n\
     [consensus]\ncheckpoint_interval = \"200 ms\"\n[store]\nsegment_write_after = \"10 ms\"\n";
@@ -45,7 +46,9 @@ async fn hang_a_checkpoint(cluster: &Cluster, node: u32, client: &Client) -> Opt
     let file = segment.ancestors().nth(2).unwrap().join("checkpoint.new");
     let mut command = Command::new("python3");
     command.args(["-c", include_str!("file_lease.py")]).arg(file).kill_on_drop(true);
-    let mut lease = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().ok()?;
+    let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let mut lease =
+        spawned.map_err(|error| report_unavailable("python3", &error.to_string())).ok()?;
     let mut lines = BufReader::new(lease.stdout.take().unwrap()).lines();
     assert_eq!(lines.next_line().await.unwrap()?, "held");
     write_to_each_partition(client, TOPIC).await;

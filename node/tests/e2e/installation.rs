@@ -25,8 +25,8 @@ pub(crate) fn pinned_library(name: &str) -> Option<PathBuf> {
 /// nobody reads the output of a run that passes.
 pub(crate) fn report_unavailable(name: &str, why: &str) {
     let is_required = std::env::var_os("CI").is_some_and(|value| value == "true");
-    assert!(!is_required, "{name} cannot be installed, and CI=true requires it: {why}");
+    assert!(!is_required, "{name} is not available, and CI=true requires it: {why}");
     let last_line = why.lines().next_back().unwrap_or_default();
     // The test harness would hide `eprintln!` of a test that passes.
-    let _ = writeln!(std::io::stderr(), "skipped: {name} cannot be installed here: {last_line}");
+    let _ = writeln!(std::io::stderr(), "skipped: {name} is not available here: {last_line}");
 }

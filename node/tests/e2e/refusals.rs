@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use waymark_proto::stored::StoredIdentity;
 
 use crate::cluster::{PATIENCE, POLL_INTERVAL, serves, wait_for_exit};
+use crate::installation::report_unavailable;
 use crate::resources::{Turn, free_ports};
 
 /// Size of a journal flush header, which ends with its checksum.
@@ -227,7 +228,8 @@ async fn a_directory_that_cannot_be_written_is_refused() {
     let data_path = data.display().to_string();
     let read_only = ["unshare", "--mount", "sh", "-c", mount, &data_path];
     let tried = Command::new(read_only[0]).args(&read_only[1..]).arg("true").output();
-    if !tried.is_ok_and(|tried| tried.status.success()) {
+    let Ok(tried) = tried else { return report_unavailable("unshare", "install util-linux") };
+    if !tried.status.success() {
         skipped!("this system lets nobody mount a directory read-only here");
         return;
     }

@@ -149,11 +149,36 @@ mod rest {
         })
     }
 
+    /// Three tests share the other scenarios, so that CI can stop between them.
+    fn a_third_holds(index: usize) {
+        let is_left =
+            |profile: &Profile| !USUAL.contains(profile) && *profile != Profile::AllWorkloads;
+        let plans = Profile::ALL.into_iter().filter(is_left).flat_map(tested_plans);
+        all_hold(&plans.skip(index).step_by(3).collect::<Vec<_>>());
+    }
+
     #[test]
     #[ignore = "runs in .ci/run"]
-    fn promises_hold_in_every_other_scenario() {
-        let left = Profile::ALL.into_iter().filter(|profile| !USUAL.contains(profile));
-        all_hold(&left.flat_map(tested_plans).collect::<Vec<_>>());
+    fn promises_hold_with_all_workloads() {
+        all_hold(&tested_plans(Profile::AllWorkloads).collect::<Vec<_>>());
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn promises_hold_in_the_first_third_of_the_other_scenarios() {
+        a_third_holds(0);
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn promises_hold_in_the_second_third_of_the_other_scenarios() {
+        a_third_holds(1);
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn promises_hold_in_the_last_third_of_the_other_scenarios() {
+        a_third_holds(2);
     }
 
     /// A failure may be an old bug that no earlier seed has shown. Its report replays it.

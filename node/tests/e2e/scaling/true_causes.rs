@@ -8,6 +8,7 @@ use waymark_client::{ProducerConfig, ProducerRecord};
 
 use super::filled;
 use crate::cluster::{Cluster, TOPIC, eventually};
+use crate::installation::report_unavailable;
 use crate::lost_majority::unhealthy;
 use crate::metrics::scrape;
 
@@ -17,7 +18,9 @@ async fn hang_syncs(cluster: &Cluster, node: u32) -> Option<Child> {
     command.args(["-f", "-o", "/dev/null", "-e", "trace=fdatasync"]);
     command.args(["-e", "inject=fdatasync:delay_enter=600000000"]);
     command.args(["-p", &cluster.pid(node).to_string()]).stderr(Stdio::piped());
-    let mut tracer = command.kill_on_drop(true).spawn().ok()?;
+    let spawned = command.kill_on_drop(true).spawn();
+    let mut tracer =
+        spawned.map_err(|error| report_unavailable("strace", &error.to_string())).ok()?;
     let first = BufReader::new(tracer.stderr.as_mut()?).lines().next_line().await.ok()??;
     first.contains(" attached").then_some(tracer)
 }
