@@ -53,7 +53,8 @@ static UNTIL_LOSS: Family = gauge(
 .seconds();
 static LOST: Family = gauge(
     "group_lost_records",
-    "Records that retention removed before a group read them, or a share group finished them.",
+    "Records that retention removed before a group read them, or a share group finished them. \
+     For a share group, also those that a repair or a restore gave up.",
 );
 static LOCKED: Family =
     gauge("group_locked_records", "Records that the members of a share group work on.");
