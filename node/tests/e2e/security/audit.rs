@@ -24,7 +24,9 @@ fn contents(folder: &Path) -> String {
 
 #[tokio::test]
 async fn no_log_error_metric_or_data_file_shows_a_password_or_a_key() {
-    let (nodes, admin) = Nodes::start().await;
+    let mut nodes = Nodes::prepare();
+    nodes.log_level = tracing::Level::DEBUG;
+    let (nodes, admin) = nodes.begin().await;
     let shows_a_secret = async |user: &str| {
         let (right, wrong) = (Secret::generate(), Secret::generate());
         admin.add_user(user, &right).await.unwrap();

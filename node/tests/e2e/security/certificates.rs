@@ -59,7 +59,9 @@ impl Certificates {
         parameters.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
         alter(&mut parameters);
-        let (key, folder) = (KeyPair::generate().unwrap(), self.path("others").join(name));
+        // The default curve is much slower in each handshake.
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let folder = self.path("others").join(name);
         let certificate = parameters.signed_by(&key, &issuer.unwrap()).unwrap();
         fs::create_dir_all(&folder).unwrap();
         for (name, text) in [

@@ -1,12 +1,14 @@
 //! T2 for gRPC: every call, with exactly its rights and without each, at every node. So a call that
 //! a node forwards is made both ways.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
+use tonic::transport::Channel;
 use waymark_client::{Clock as _, NewTopic, SchemaDefinition, SchemaType, SystemClock};
 use waymark_node::mutants;
 use waymark_proto::batch::{Compression, PlainRecord, encode};
@@ -238,12 +240,19 @@ fn of_schemas() -> GrpcRows {
     ]
 }
 
-async fn check(row: &Row<GrpcCall>, nodes: &Nodes, users: &mut Users<'_>) -> Result<(), String> {
+/// Each user's channels to all nodes. Handshakes for every call would take most of a test's time.
+type Channels = RefCell<BTreeMap<PathBuf, [Channel; 3]>>;
+
+async fn check(
+    row: &Row<GrpcCall>,
+    nodes: &Nodes,
+    users: &mut Users<'_>,
+    channels: &Channels,
+) -> Result<(), String> {
     let ask = async |call: &GrpcCall, user: PathBuf| {
-        join_all(ALL.map(|node| call.answer(nodes.channel_of(node, &user))))
-            .await
-            .try_into()
-            .unwrap()
+        let connect = |user: &PathBuf| ALL.map(|node| nodes.channel_of(node, user));
+        let of_user = channels.borrow_mut().entry(user).or_insert_with_key(connect).clone();
+        join_all(of_user.map(|channel| call.answer(channel))).await.try_into().unwrap()
     };
     let checked = row.check(users, ask, |answer, _| answer.contains(" may not ")).await;
     checked.map_err(|why| format!("{}: {why}", row.call.path))
@@ -285,9 +294,10 @@ async fn check_all(granting: Granting) {
     .collect();
     let listed = rows.iter().map(|row| row.call.path.replace("/waymark.v1.", ""));
     assert_eq!(listed.collect::<BTreeSet<_>>(), methods(), "every call needs a row");
+    let channels = Channels::default();
     let mut wrong = Vec::new();
     for row in &rows {
-        wrong.extend(check(row, &nodes, &mut users).await.err());
+        wrong.extend(check(row, &nodes, &mut users, &channels).await.err());
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 
@@ -301,7 +311,7 @@ async fn check_all(granting: Granting) {
     for (bug, method) in bugs {
         let _bug = mutants::plant(bug);
         let row = rows.iter().find(|row| row.call.path.ends_with(method)).unwrap();
-        check(row, &nodes, &mut users).await.unwrap_err();
+        check(row, &nodes, &mut users, &channels).await.unwrap_err();
     }
 }
 

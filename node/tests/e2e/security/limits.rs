@@ -46,7 +46,9 @@ async fn three_hundred_silent_connections_hold_nobody_up() {
 
 #[tokio::test]
 async fn a_large_request_before_the_login_is_refused_unread() {
-    let (nodes, _) = Nodes::start().await;
+    let mut nodes = Nodes::prepare();
+    nodes.log_level = tracing::Level::DEBUG;
+    let (nodes, _) = nodes.begin().await;
     let mut stream = nodes.tls(1, Port::SaslSsl, None).await.unwrap();
     stream.write_all(&[&(1_u32 << 20).to_be_bytes()[..], &[0, 18, 0, 0]].concat()).await.unwrap();
     assert!(closes_within(PATIENCE, &mut stream).await);

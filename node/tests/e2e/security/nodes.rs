@@ -52,6 +52,8 @@ pub(super) struct Nodes {
     pub(super) certificates: Certificates,
     /// Settings as environment variables without their prefix. A node reads them when it starts.
     pub(super) settings: Vec<(&'static str, String)>,
+    /// `DEBUG` makes a node much slower.
+    pub(super) log_level: Level,
     folder: TempDir,
     ports: [[u16; 6]; 3],
     started: [Option<StartedNode>; 3],
@@ -76,6 +78,7 @@ impl Nodes {
         Self {
             certificates: Certificates::new(),
             settings: Vec::new(),
+            log_level: Level::INFO,
             folder,
             ports,
             started,
@@ -164,7 +167,7 @@ impl Nodes {
         thread_local!(static LOG: Cell<Option<DefaultGuard>> = const { Cell::new(None) });
         let log =
             File::options().create(true).append(true).open(self.data(node).with_extension("log"));
-        let lines = tracing_subscriber::fmt().with_max_level(Level::DEBUG).with_ansi(false);
+        let lines = tracing_subscriber::fmt().with_max_level(self.log_level).with_ansi(false);
         let (log, inherit) =
             (Dispatch::new(lines.with_writer(Arc::new(log.unwrap())).finish()), mutants::inherit());
         let begin = move || {
