@@ -71,17 +71,14 @@ fn the_deepest_and_longest_text_that_is_allowed_fits_the_stack() {
 }
 
 #[test]
-fn messages_with_fields_nest_45_deep_as_text_and_44_as_a_descriptor() {
+fn messages_nest_31_deep_as_in_protoc() {
     let nested = |depth: usize| {
         proto3(&format!("{}int32 n = 1;{}", "message M {".repeat(depth), "}".repeat(depth)))
     };
-    let deepest = schema(&nested(45));
+    let deepest = schema(&nested(31));
+    assert_eq!(schema(&deepest.serialized()).canonical(), deepest.canonical());
+    assert_refused(parse(&nested(32)), "recursion limit for nested messages");
     assert_refused(parse(&nested(46)), "nested more than 45 deep");
-
-    // In a descriptor, a field lies one level below its message.
-    assert_refused(parse(&deepest.serialized()), "nested more than 45 deep");
-    let shallower = schema(&nested(44));
-    assert_eq!(schema(&shallower.serialized()).canonical(), shallower.canonical());
 }
 
 #[test]
