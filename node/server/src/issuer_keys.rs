@@ -5,14 +5,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Request, StatusCode, Uri};
 use rustls::ClientConfig;
 use tokio::time::timeout;
+use waymark_macros::async_impl;
 use waymark_node_broker::access::KeySource;
 use waymark_node_config::AuthSection;
 use waymark_node_consensus::env::Compute;
+use waymark_node_consensus::{Consensus, Note};
 use waymark_proto::http_client::{HttpDialer, ProxySettings};
 use waymark_proto::tls::{TlsError, client_config, read_key_set, read_roots, system_roots};
 use waymark_proto::transport::Dial;
@@ -30,20 +31,36 @@ pub(super) struct IssuerKeys {
     pub(super) dial: Arc<dyn Dial>,
     pub(super) proxy: ProxySettings,
     pub(super) compute: Compute,
+    pub(super) node: u32,
+    /// Shows the last failure in health.
+    pub(super) consensus: Consensus,
 }
 
-#[async_trait]
+#[async_impl]
 impl KeySource for IssuerKeys {
     async fn fetch(&self) -> Result<Vec<u8>, String> {
+        let fetched = self.get_in_time().await;
+        let note = fetched.as_ref().err().map(|why| Note {
+            subject: format!("OIDC keys of node {}", self.node),
+            message: format!(
+                "the keys at auth.oidc_jwks_url cannot be fetched, so a token works only if the \
+                 node already has its key: {why}"
+            ),
+        });
+        self.consensus.set_notes("issuer keys", Vec::from_iter(note));
+        fetched
+    }
+}
+
+impl IssuerKeys {
+    async fn get_in_time(&self) -> Result<Vec<u8>, String> {
         let Ok(fetched) = timeout(WITHIN, self.get()).await else {
             let route = self.settings.oidc_jwks_url.parse().map(|url| self.proxy.route_to(&url));
             return Err(format!("no answer came within {WITHIN:?}{}", route.unwrap_or_default()));
         };
         fetched.map_err(|error| error.to_string())
     }
-}
 
-impl IssuerKeys {
     async fn get(&self) -> Fallible<Vec<u8>> {
         if let Some(file) = self.settings.oidc_jwks_file() {
             let read = self.compute.run(move || read_key_set(&file)).await;

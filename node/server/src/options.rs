@@ -9,7 +9,7 @@ use waymark_node_broker::access::KeySource;
 use waymark_node_budget::{Budget, Connections};
 use waymark_node_config::{AuthSection, Config, MalformedAddress, StoreSection, TlsUse};
 use waymark_node_consensus::env::{Env, Random};
-use waymark_node_consensus::{ConsensusOptions, Identity, NodeInfo, Note};
+use waymark_node_consensus::{Consensus, ConsensusOptions, Identity, NodeInfo, Note};
 use waymark_node_grpc::ClientPolicy;
 use waymark_node_state::catalog::NodePhase;
 use waymark_node_storage::journal::JournalOptions;
@@ -44,11 +44,20 @@ pub(super) fn policy(config: &Config, setting: TlsUse) -> ClientPolicy {
 }
 
 /// Returns the source of the OIDC issuer's keys, if there is an issuer.
-pub(super) fn token_keys(config: &Config, env: &Env) -> Option<Arc<dyn KeySource>> {
-    let (settings, dial) = (config.auth.clone(), Arc::clone(&env.dial));
-    let proxy = config.proxy.in_effect();
-    let has_issuer = !settings.oidc_issuer.is_empty();
-    has_issuer.then(|| Arc::new(IssuerKeys { settings, dial, proxy, compute: env.compute }) as _)
+pub(super) fn token_keys(
+    config: &Config,
+    env: &Env,
+    consensus: &Consensus,
+) -> Option<Arc<dyn KeySource>> {
+    let keys = IssuerKeys {
+        settings: config.auth.clone(),
+        dial: Arc::clone(&env.dial),
+        proxy: config.proxy.in_effect(),
+        compute: env.compute,
+        node: config.node.id,
+        consensus: consensus.clone(),
+    };
+    (!config.auth.oidc_issuer.is_empty()).then(|| Arc::new(keys) as _)
 }
 
 /// Returns the note of a node that other machines can reach without TLS or without ACLs.

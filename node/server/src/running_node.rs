@@ -81,12 +81,13 @@ impl RunningNode {
         listeners: Listeners,
     ) -> Result<Self, NodeError> {
         let (node, nodes) = (NodeId(config.node.id), options::nodes(config));
-        let token_keys = options::token_keys(config, &env);
+        let without_peer_tls = env.clone();
         let address_check = AddressCheck::of(config, &env);
         let tls = Tls::open(config, &mut env).await?;
         let (journal, store) = open_storage(config, &env, &nodes).await?;
         let storage = (journal.clone(), store.clone());
         let (consensus, broker) = start_broker(features, config, &env, nodes, storage).await?;
+        let token_keys = options::token_keys(config, &without_peer_tls, &consensus);
         let serving = Serving::new(config, &env, &consensus, &broker, tls.clone(), token_keys);
         let (clients, peers) = serving.grpc(listeners.client, listeners.peer).await;
         let kafka = serving.kafka(listeners.kafka);

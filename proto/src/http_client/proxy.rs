@@ -11,8 +11,8 @@ use crate::transport::{BoxedIo, Dial};
 
 /// The longest head of an answer to CONNECT.
 const MOST_HEAD_BYTES: u64 = 16 << 10;
-const URL_SETTING: &str = "proxy.url or WAYMARK_PROXY_URL";
-const BYPASS: &str = "list the host in proxy.no_proxy or WAYMARK_PROXY_NO_PROXY";
+const URL_SETTING: &str = "WAYMARK_PROXY_URL or a node's proxy.url";
+const BYPASS: &str = "list the host in WAYMARK_PROXY_NO_PROXY or a node's proxy.no_proxy";
 
 /// A failure of the proxy, and not of the server behind it, with its cure.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -22,7 +22,8 @@ pub(super) async fn run(bucket: &dyn Bucket, folder: &str, deadline: Instant) ->
     let mut faults = Vec::new();
     for step in [Write, Read, ReadRange, ConditionalWrite, List, Delete] {
         let late = |_| {
-            let why = "the bucket has not answered in time: check the store, and the network to it";
+            let why = "the bucket has not answered in time: check the store, the network to it, \
+                       and any proxy in proxy.url";
             Err(BucketError::new(BucketErrorKind::Unavailable, why))
         };
         let Err(error) = timeout_at(deadline, probe.attempt(step)).await.unwrap_or_else(late)

@@ -108,12 +108,18 @@ async fn a_token_with_a_new_key_waits_through_a_failed_read_of_the_keys_from_the
     );
 
     fs::remove_file(&keys).unwrap();
+    let config = ClientConfig::new(cluster.addresses()).security(ours.holding(&ours.admin()));
+    let admin = Client::connect(config).await.unwrap().admin();
+    let has_note =
+        async || format!("{:?}", admin.health().await.unwrap().notes).contains("oidc_jwks_url");
     let publish = async {
         logs(&cluster, "cannot be fetched").await;
+        assert!(has_note().await);
         log_in("old", old.token(of_admin("azp"))).await.unwrap();
         fs::write(&keys, new.key_set()).unwrap();
     };
     tokio::join!(log_in("new", new.token(of_admin("azp"))), publish).0.unwrap();
+    assert!(!has_note().await);
     let refusal = log_in("old", old.token(of_admin("azp"))).await.unwrap_err();
     assert!(refusal.is(ErrorCode::Unauthenticated), "{refusal}");
 }

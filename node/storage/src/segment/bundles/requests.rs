@@ -47,7 +47,8 @@ impl TimedBucket {
     ) -> Result<T, BucketError> {
         let late = |_| {
             let why = format!(
-                "the bucket has not answered within {:?}: check the store, and the network to it",
+                "the bucket has not answered within {:?}: check the store, the network to it, \
+                 and any proxy in proxy.url",
                 self.limit
             );
             Err(BucketError::new(BucketErrorKind::Unavailable, why))
