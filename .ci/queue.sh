@@ -4,7 +4,10 @@
 # Prints the names of the slow checks of the chosen parts.
 list_slow_checks() {
     local tests=
-    if has_part tests || has_part clients; then tests=$("${IGNORED_TESTS[@]}" --list | sed -n 's/: test$//p'); fi
+    if has_part tests || has_part clients; then
+        tests=$("${IGNORED_TESTS[@]}" --list | sed -n 's/: test$//p') || tests=
+        [ -n "$tests" ] || { add_row FAILED '' '' "Cargo lists no ignored test" && exit 1; }
+    fi
     if has_part tests; then grep '^rest::' <<<"$tests" && echo tests/upgrade.sh; fi
     if has_part clients; then grep -v '^rest::' <<<"$tests"; fi
     if has_part deploy; then echo deploy/checks; fi

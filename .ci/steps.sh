@@ -27,7 +27,7 @@ step() {
     # shellcheck disable=SC2016
     { time "${limit[@]}" "$STEP_LIMIT" bash -o pipefail -c '"$@" 2>&1 | tee "$0"' "$log" "$@"; } 2>"$log.time" || status=$?
     read -r real user system < <(tail -n 1 "$log.time")
-    skipped=$(grep -aoP '(^|\.\.\. |ok)\K[Ss]kipped: .*' "$log" | tee -a "$scratch/skipped" | wc -l) || true
+    skipped=$(grep -aoP '^(test .*?)?\K[Ss]kipped: .*' "$log" | tee -a "$scratch/skipped" | wc -l) || true
     if [ "$skipped" != 0 ]; then result=skipped name+=" (checks that could not run: $skipped)"; fi
     if [ $status != 0 ]; then result=FAILED; fi
     if [ $status = 124 ]; then name+=" (stopped after $STEP_LIMIT)"; fi
