@@ -161,15 +161,16 @@ fn planted_bugs(text: &mut String, done: &RunCache) {
 
 A bug counts as found if the expected check fails, and the same run passes without the bug. Smaller tests find further bugs.
 
-| against | planted | found |
-|---|---|---|
+| against | planted | tried with this build | found |
+|---|---|---|---|
 ",
     );
     let promises: BTreeSet<&str> = mutants::TABLE.iter().map(|bug| bug.against).collect();
     for promise in promises {
         let planted = || mutants::TABLE.iter().filter(|bug| bug.against == promise);
+        let tried = planted().filter(|bug| done.has_tried(bug)).count();
         let found = planted().filter(|bug| done.found(bug).is_some()).count();
-        let _ = writeln!(text, "| {promise} | {} | {found} |", planted().count());
+        let _ = writeln!(text, "| {promise} | {} | {tried} | {found} |", planted().count());
     }
     text.push_str("\nThese checks find none of them:\n\n");
     for (id, why) in mutants::NOT_SHOWN {

@@ -19,8 +19,8 @@ use crate::plan::Plan;
 pub struct RunCache {
     /// Outcomes by run arguments.
     before: BTreeMap<String, Outcome>,
-    /// Planted bugs that were found, by their names.
-    found: BTreeMap<String, Detection>,
+    /// The planted bugs that were tried, by their names, with the detection if there was one.
+    tried: BTreeMap<String, Option<Detection>>,
     /// The id of the build that produced the results.
     build: String,
     notes: Option<Mutex<File>>,
@@ -35,11 +35,9 @@ impl RunCache {
 
     /// Opens the cache at `path`.
     pub(crate) fn at(path: &Path) -> Self {
-        let before = fs::read_to_string(path).unwrap_or_default();
-        let (before, found) = (
-            before.lines().filter_map(one).collect(),
-            before.lines().filter_map(one_found).collect(),
-        );
+        let text = fs::read_to_string(path).unwrap_or_default();
+        let before = text.lines().filter_map(one).collect();
+        let tried = text.lines().filter_map(one_tried).collect();
         if let Some(folder) = path.parent() {
             // A failure here surfaces when the file is opened.
             let _ = fs::create_dir_all(folder);
@@ -47,7 +45,7 @@ impl RunCache {
         let notes = OpenOptions::new().create(true).append(true).open(path);
         let build = path.file_stem().map(|stem| stem.to_string_lossy().into_owned());
         let build = build.unwrap_or_default();
-        Self { before, found, build, notes: notes.ok().map(Mutex::new) }
+        Self { before, tried, build, notes: notes.ok().map(Mutex::new) }
     }
 
     /// Returns the build's id, which is the checksum of its binary.
@@ -70,7 +68,13 @@ impl RunCache {
     /// Returns the cached detection of a planted bug.
     #[must_use]
     pub fn found(&self, mutant: &Mutant) -> Option<&Detection> {
-        self.found.get(mutant.name)
+        self.tried.get(mutant.name)?.as_ref()
+    }
+
+    /// Returns whether this build has looked for a planted bug, with or without success.
+    #[must_use]
+    pub fn has_tried(&self, mutant: &Mutant) -> bool {
+        self.tried.contains_key(mutant.name)
     }
 
     /// Records a finished run.
@@ -78,9 +82,9 @@ impl RunCache {
         self.write(&json!({ "plan": plan.arguments().join(" "), "outcome": outcome.to_json() }));
     }
 
-    /// Records the detection of a planted bug.
-    pub fn note_found(&self, mutant: &Mutant, found: &Detection) {
-        let Detection { seed, seeds } = found;
+    /// Records the result of the search for a planted bug.
+    pub fn record_search(&self, mutant: &Mutant, found: Option<&Detection>) {
+        let (seed, seeds) = found.map(|found| (found.seed, found.seeds)).unzip();
         self.write(&json!({ "planted": mutant.name, "seed": seed, "seeds": seeds }));
     }
 
@@ -97,9 +101,10 @@ fn one(line: &str) -> Option<(String, Outcome)> {
     Some((value["plan"].as_str()?.to_owned(), Outcome::from_json(&value["outcome"])?))
 }
 
-fn one_found(line: &str) -> Option<(String, Detection)> {
+fn one_tried(line: &str) -> Option<(String, Option<Detection>)> {
     let value: Value = serde_json::from_str(line).ok()?;
-    let found = Detection { seed: value["seed"].as_u64()?, seeds: value["seeds"].as_u64()? };
+    let numbers = value["seed"].as_u64().zip(value["seeds"].as_u64());
+    let found = numbers.map(|(seed, seeds)| Detection { seed, seeds });
     Some((value["planted"].as_str()?.to_owned(), found))
 }
 
@@ -125,11 +130,14 @@ mod tests {
         let done = RunCache::at(&path);
         done.record(&held, &outcome);
         done.record(&failed, &broken);
-        let bug = &crate::mutants::TABLE[0];
+        let [bug, missed, untried] = [0, 1, 2].map(|index| &crate::mutants::TABLE[index]);
         let found = Detection { seed: 3, seeds: 2 };
-        done.note_found(bug, &found);
+        done.record_search(bug, Some(&found));
+        done.record_search(missed, None);
         let done = RunCache::at(&path);
         assert_eq!(done.found(bug), Some(&found));
+        assert_eq!(done.found(missed), None);
+        assert!(done.has_tried(missed) && !done.has_tried(untried));
         assert_eq!(done.outcome_of(&held), Some(outcome));
         assert_eq!(done.outcome_of(&failed), None);
     }

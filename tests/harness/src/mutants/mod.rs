@@ -133,9 +133,9 @@ pub fn hunt(mutants: &[&Mutant], jobs: usize) -> bool {
     for_each(mutants, jobs, |mutant| {
         let found = mutant.hunt(&done);
         println!("{}", line(mutant, found.as_ref()));
-        match found {
-            Some(found) => done.note_found(mutant, &found),
-            None => living.lock().push(mutant.name),
+        done.record_search(mutant, found.as_ref());
+        if found.is_none() {
+            living.lock().push(mutant.name);
         }
     });
     let living = living.into_inner();
