@@ -54,8 +54,9 @@ plan_queue() {
             first) enqueue 1 "$filter" ;;
             [1-"$TURNS"]) plan_turn "$when" "$filter" "$rest" "$changed" ;;
             all) if $runs_all; then enqueue 4 "$filter"; else enqueue 5 "$filter" "$rest"; fi ;;
+            script) enqueue script "$filter" ;;
             never) enqueue 5 "$filter" "$rest" ;;
-            *) echo "$1: '$when' is not always, first, all, never, or a turn up to $TURNS" >&2 && exit 2 ;;
+            *) echo "$1: '$when' is not always, first, all, script, never, or a turn up to $TURNS" >&2 && exit 2 ;;
         esac
     done <"$1"
     # A test without a line belongs to every turn, with the others of its module.
@@ -69,6 +70,7 @@ run_slow_checks() {
     list_slow_checks >"$scratch/unplanned"
     plan_queue "$1"
     while IFS='|' read -r rank filter reason list; do
+        if [ "$rank" = script ]; then continue; fi
         read -r -a names <<<"$list"
         if [ -z "$reason" ] && [ "$rank" != 0 ] && [ -n "$DEADLINE" ] && [ $SECONDS -ge "$DEADLINE" ]; then
             reason="no time was left" had_time=false
