@@ -42,6 +42,7 @@ pub(crate) async fn initialize(replicas: &Replicas, entry: &ShardEntry) {
                 RaftError::Fatal(_) => "the replica has stopped",
                 RaftError::APIError(InitializeError::NotAllowed(_)) => "already initialized",
                 RaftError::APIError(InitializeError::NotInMembers(_)) => "no replica on this node",
+                RaftError::APIError(InitializeError::InvalidMembership(_)) => "it has no voters",
             };
             tracing::warn!(shard = %entry.shard, why, "shard not initialized");
         }
@@ -77,7 +78,8 @@ pub(crate) async fn report_initialized(
 
 /// For one election timeout after a start, replicas campaign in turns instead of waiting for their
 /// timers: the preferred leader first, then the others, one of which may have a longer log. A
-/// pre-vote comes first, so an existing leader is not disrupted.
+/// pre-vote comes first, so an existing leader is not disrupted. A replica that has followed a
+/// leader before its restart takes no turn: it waits for that one.
 pub(crate) async fn stagger_elections(context: Arc<NodeContext>, entry: ShardEntry) {
     let Some(turn) = turn(&entry, context.node) else { return };
     let round = TURN * u32::try_from(entry.replicas.len()).unwrap_or(u32::MAX);

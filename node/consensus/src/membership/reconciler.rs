@@ -10,8 +10,8 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
-use openraft::raft::Precondition;
-use openraft::{ChangeMembers, EmptyNode, Instant as _, ServerState};
+use openraft::raft::{ClientWriteResponse, Precondition};
+use openraft::{ChangeMembers, EmptyNode, EntryPayload, Instant as _, ServerState};
 use tokio::time::{Instant, sleep, timeout};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_state::command::TopologyChange;
@@ -21,8 +21,9 @@ use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId};
 use super::next_step::{Members, MembershipStep as Step, ReplicaSet, next_step};
 use crate::network::StatusRequest;
 use crate::node::context::NodeContext;
+use crate::raft::membership::RaftMembership;
 use crate::raft::proposal::ProposeError;
-use crate::raft::types::{LogId, RaftNode, to_raft_log_id};
+use crate::raft::types::{C, LogId, RaftNode, to_raft_log_id};
 use crate::replica::shard::Shard;
 
 /// Poll interval for pending changes: shorter than an election, so hardly noticeable.
@@ -64,12 +65,23 @@ pub(crate) async fn reconcile(context: &NodeContext) {
 }
 
 /// A step, and the state for which it was decided.
+#[derive(Clone)]
 struct DecidedStep {
     step: Step,
-    voters: ReplicaSet,
+    members: Members,
     membership: Option<LogId>,
     /// An entry that this leader has written in its present term.
     own_entry: LogId,
+}
+
+impl DecidedStep {
+    /// Returns the conditions that neither the membership nor the leadership has changed.
+    fn preconditions(&self) -> [Precondition<C>; 2] {
+        [
+            Precondition::LastMembershipLogId { last_membership_log_id: self.membership },
+            Precondition::CommittedLeaderId { committed_leader_id: self.own_entry.leader_id },
+        ]
+    }
 }
 
 struct Reconciler<'a> {
@@ -138,7 +150,7 @@ impl<'a> Reconciler<'a> {
             is_committed: committed == *stored.log_id(),
         };
         let (step, own_entry) = (next_step(&members, &assigned)?, to_raft_log_id(applied));
-        Some(DecidedStep { step, voters: members.voters, membership: *stored.log_id(), own_entry })
+        Some(DecidedStep { step, members, membership: *stored.log_id(), own_entry })
     }
 
     async fn confirm_and_take(&mut self, decided: DecidedStep) -> Result<(), StepDelay> {
@@ -158,14 +170,13 @@ impl<'a> Reconciler<'a> {
 
     async fn take(&self, decided: &DecidedStep) -> Result<(), StepDelay> {
         let shard = self.shard.id();
-        let ids = |set: &ReplicaSet| set.iter().copied().map(RaftNode).collect::<BTreeSet<_>>();
         match &decided.step {
             Step::Wait(why) => return Err(StepDelay::Members(why)),
             Step::FinishJoint => {
-                self.change(ids(&decided.voters).into(), decided).await?;
+                self.change(ids(&decided.members.voters).into(), decided).await?;
                 mark!("joint-finished");
             }
-            Step::SetVoters(voters) => self.change(ids(voters).into(), decided).await?,
+            Step::SetVoters(voters) => self.set_voters(voters, decided).await?,
             Step::RemoveLearners(learners) => {
                 self.change(ChangeMembers::RemoveNodes(ids(learners)), decided).await?;
             }
@@ -246,27 +257,55 @@ impl<'a> Reconciler<'a> {
         self.change(ChangeMembers::AddNodes(nodes), decided).await
     }
 
+    /// Changes the voters by joint consensus. openraft would skip the joint configuration wherever
+    /// the majorities intersect. An entry in flight could then commit with the smaller of the two,
+    /// while its acknowledgement counts the larger (S21).
+    async fn set_voters(
+        &self,
+        voters: &ReplicaSet,
+        decided: &DecidedStep,
+    ) -> Result<(), StepDelay> {
+        let mut decided = decided.clone();
+        if *voters != decided.members.voters {
+            let configs = vec![ids(&decided.members.voters), ids(voters)];
+            let joint = RaftMembership::new_with_defaults(configs, ids(&decided.members.all));
+            let raft = &self.shard.core.raft;
+            let change =
+                raft.append_membership(joint, EntryPayload::Blank, decided.preconditions());
+            decided.membership = Some(until_committed(change).await?);
+        }
+        self.change(ids(voters).into(), &decided).await
+    }
+
     /// Changes the membership, unless it or the leadership has changed since the decision.
     async fn change(
         &self,
         to: ChangeMembers<RaftNode, EmptyNode>,
         decided: &DecidedStep,
     ) -> Result<(), StepDelay> {
-        let guards = [
-            Precondition::LastMembershipLogId { last_membership_log_id: decided.membership },
-            Precondition::CommittedLeaderId { committed_leader_id: decided.own_entry.leader_id },
-        ];
         // Every node needs the catalog, so a former voter of it stays as a learner.
         let retains = self.shard.id() == ShardId::CATALOG;
-        let changed = self.shard.core.raft.change_membership_if(to, retains, guards);
-        Err(StepDelay::Members(match timeout(CHANGE_TIME, changed).await {
-            Ok(Ok(_)) => return Ok(()),
-            Err(_) => "no quorum has taken the change yet",
-            Ok(Err(RaftError::Fatal(_))) => "the replica that leads has stopped",
-            Ok(Err(RaftError::APIError(
-                ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_),
-            ))) => "this node does not lead the shard any more",
-            Ok(Err(RaftError::APIError(_))) => "another change of the shard's members comes first",
-        }))
+        let change =
+            self.shard.core.raft.change_membership_if(to, retains, decided.preconditions());
+        until_committed(change).await.map(drop)
     }
+}
+
+fn ids(replicas: &ReplicaSet) -> BTreeSet<RaftNode> {
+    replicas.iter().copied().map(RaftNode).collect()
+}
+
+/// Waits for a change of the membership, and returns the position of its entry.
+async fn until_committed(
+    change: impl Future<Output = Result<ClientWriteResponse<C>, RaftError<C, ClientWriteError<C>>>>,
+) -> Result<LogId, StepDelay> {
+    Err(StepDelay::Members(match timeout(CHANGE_TIME, change).await {
+        Ok(Ok(committed)) => return Ok(committed.log_id),
+        Err(_) => "no quorum has taken the change yet",
+        Ok(Err(RaftError::Fatal(_))) => "the replica that leads has stopped",
+        Ok(Err(RaftError::APIError(
+            ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_),
+        ))) => "this node does not lead the shard any more",
+        Ok(Err(RaftError::APIError(_))) => "another change of the shard's members comes first",
+    }))
 }

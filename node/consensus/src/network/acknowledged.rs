@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use openraft::raft::{StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendError, AppendResult};
 use parking_lot::Mutex;
 use waymark_node_base::mutants;
 
@@ -30,11 +30,11 @@ impl Acknowledged {
     ///
     /// A request's previous entry is in the leader's own log. By log matching, a follower that had
     /// that entry under this leadership can only lack it if it has lost it.
-    pub(super) fn observe_append(&self, answer: &StreamAppendResult<C>) {
+    pub(super) fn observe_append(&self, answer: &AppendResult<C>) {
         let mut highest = self.highest.lock();
         match answer {
             Ok(Some(last)) => *highest = (*highest).max(Some(last.index)),
-            Err(StreamAppendError::Conflict(lacks)) if Some(lacks.index) <= *highest => {
+            Err(AppendError::Conflict { log_id: lacks, .. }) if Some(lacks.index) <= *highest => {
                 let before = highest.take();
                 drop(highest);
                 self.report_reversion(before.unwrap_or(lacks.index), lacks.index);
@@ -46,8 +46,8 @@ impl Acknowledged {
     /// Records a heartbeat response. A heartbeat refers to the last entry that the follower
     /// received under this leadership, by stream or manifest. If the follower lacks it, openraft
     /// restarts replication immediately, so the append streams never see the conflict.
-    pub(super) fn observe_heartbeat(&self, answer: &StreamAppendResult<C>) {
-        if let Err(StreamAppendError::Conflict(lacks)) = answer
+    pub(super) fn observe_heartbeat(&self, answer: &AppendResult<C>) {
+        if let Err(AppendError::Conflict { log_id: lacks, .. }) = answer
             && !mutants::planted!("heartbeat-conflict-ignored")
         {
             self.report_reversion(lacks.index, lacks.index);

@@ -10,12 +10,11 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend};
 use tokio::time::timeout;
-use waymark_node_base::mutants;
 use waymark_node_config::{NetworkSection, Size};
 use waymark_proto::ids::{ReplicaId, ShardId};
 use waymark_proto::peer;
@@ -173,13 +172,14 @@ impl RaftNetworkV2<C> for ShardNetwork {
         &mut self,
         request: AppendEntriesRequest<C>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+    ) -> Result<AppendResult<C>, RPCError<C>> {
         if !request.entries.is_empty() {
             let one = stream::iter([request]);
             let mut answers = self.stream_append(one, option).await?;
             let answer = answers.next().await;
-            return answer.unwrap_or_else(|| Err(unreachable("no answer"))).map(Into::into);
+            return answer.unwrap_or_else(|| Err(unreachable("no answer")));
         }
+        let names_entry = request.prev_log_id.is_some();
         let heartbeat = peer::Heartbeat {
             route: Some(wire::route_to(self.route)),
             request: Some(wire::append_to(request)),
@@ -187,25 +187,23 @@ impl RaftNetworkV2<C> for ShardNetwork {
         let answer =
             self.link()?.heartbeat(heartbeat, option.soft_ttl()).await.map_err(unreachable)?;
         let answer = wire::answer_from(answer).map_err(unreachable)?;
+        if matches!(answer, Err(AppendError::Conflict { .. })) && !names_entry {
+            // openraft would panic.
+            return Err(unreachable("the peer reports a conflict at the empty log"));
+        }
         self.acknowledged.observe_heartbeat(&answer);
-        Ok(answer.into())
+        Ok(answer)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<C>, RPCError<C>>>, RPCError<C>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<C>, RPCError<C>>>, RPCError<C>>>
     where
         S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
     {
         if self.heartbeats {
-            if mutants::planted!("heartbeat-stream-never-ends") {
-                return Box::pin(async move {
-                    let answers = stream_append_sequential(self, input, option).await?;
-                    Ok(answers.chain(stream::pending()).boxed())
-                });
-            }
             return stream_append_sequential(self, input, option);
         }
         let (acknowledged, setup) = (Arc::clone(&self.acknowledged), option.soft_ttl());

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::{BoxStream, FuturesUnordered};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -20,9 +19,7 @@ use waymark_proto::peer::heartbeat_answer::Kind;
 use super::append::no_room_for;
 use super::error::{AppendError, HeartbeatError};
 use super::link::{Beat, HeartbeatAnswer, Link};
-use super::raft_rpc::{RaftRpc, ReplicaStopped};
 use super::{PeerHandler, wire};
-use crate::raft::types::{C, from_raft_log_id};
 
 /// Maximum heartbeats per call. The excess goes into another call.
 const MOST_ITEMS: usize = 1024;
@@ -129,7 +126,7 @@ pub(super) fn serve(
         .map(|(item, heartbeat)| {
             let host = Arc::clone(host);
             async move {
-                let kind = match answer(host.as_ref(), from, heartbeat, within).await {
+                let kind = match answer(host.as_ref(), from, heartbeat).await {
                     Ok(answer) => Kind::Answer(answer),
                     Err(error) => Kind::Failed(error.to_string()),
                 };
@@ -148,7 +145,6 @@ async fn answer(
     host: &dyn PeerHandler,
     from: NodeId,
     heartbeat: peer::Heartbeat,
-    within: Duration,
 ) -> Result<peer::AppendAnswer, AppendError> {
     let route = wire::route_from(heartbeat.route)?;
     let request = heartbeat.request;
@@ -163,36 +159,9 @@ async fn answer(
     if let Some(refused) = no_room_for(host, request.entries.len()) {
         return Err(refused.into());
     }
-    let (previous, last) = (request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
-    let last = last.or(previous);
     if mutants::planted!("answer-heartbeats-without-raft") {
-        return Ok(wire::answer_to(&Ok(last)));
+        return Ok(wire::answer_to(&Ok(request.prev_log_id)));
     }
     let raft = host.raft(route.shard, route.to).ok_or(AppendError::NotHere(route))?;
-    let response = pass_on(raft.as_ref(), request, within / 4).await?;
-    if response.is_conflict() && previous.is_none() {
-        return Err(AppendError::Protocol("a conflict at the empty log"));
-    }
-    Ok(wire::answer_to(&response.into_stream_result(previous, last)))
-}
-
-/// Passes a heartbeat to its replica. openraft responds only once all earlier entries are synced,
-/// so the leader would take slow disks for a lost quorum, and fall silent to cause an election.
-/// After `patience`, it is enough that the replica follows this leader: no commit counts on the
-/// response to a heartbeat (S13).
-async fn pass_on(
-    raft: &dyn RaftRpc,
-    request: AppendEntriesRequest<C>,
-    patience: Duration,
-) -> Result<AppendEntriesResponse<C>, ReplicaStopped> {
-    let (leader, previous) = (request.vote, request.prev_log_id.map(from_raft_log_id));
-    let needs_sync = !request.entries.is_empty() || mutants::planted!("heartbeat-awaits-sync");
-    let mut response = raft.append_entries(request);
-    if let Ok(response) = timeout(patience, &mut response).await {
-        return response;
-    }
-    if needs_sync || !raft.follows(leader, previous).await {
-        return response.await;
-    }
-    Ok(AppendEntriesResponse::Success)
+    Ok(wire::answer_to(&raft.append_entries(request).await?))
 }

@@ -82,7 +82,7 @@ pub use link::FROM as FROM_HEADER;
 use link::Shared;
 use links::Links;
 pub use options::NetworkOptions;
-pub use raft_rpc::{FilesHeld, PullHeld, RaftRpc, ReplicaStopped, SegmentFiles};
+pub use raft_rpc::{FilesHeld, PullHeld, RaftRpc, ReplicaStopped, SegmentFiles, VoteKind};
 pub use waymark_node_state::command::NodeInfo;
 
 #[cfg(test)]

@@ -144,8 +144,8 @@ impl Pulls {
             let vote = *running.vote.lock();
             let answer = raft.install(vote, snapshot.clone()).await?;
             // To the leader, the response means that everything up to the snapshot's end is
-            // durable. But openraft responds immediately if that is already committed locally, and
-            // committed entries may not be synced yet (S3).
+            // durable (S3). The barrier holds that for entries which this replica had committed,
+            // but not synced, whenever openraft responds.
             if !mutants::planted!("install-before-disk") {
                 self.host.on_disk().await?;
             }

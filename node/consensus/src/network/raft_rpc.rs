@@ -9,9 +9,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryFutureExt};
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::RaftStateMachine;
 use tokio::sync::oneshot;
@@ -34,6 +35,17 @@ fn stopped(error: impl std::error::Error) -> ReplicaStopped {
     ReplicaStopped(in_plain_words(&error))
 }
 
+/// Why a candidate asks for a vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum VoteKind {
+    /// It only asks whether it would get the vote.
+    PreVote,
+    /// It has not heard from a leader.
+    Election,
+    /// The leader of an earlier term hands over to it (S13), or is dead (S32).
+    Transfer,
+}
+
 /// The side of a replica that peers talk to. Every error means that the replica has stopped.
 #[async_trait]
 pub trait RaftRpc: Send + Sync + 'static {
@@ -41,20 +53,17 @@ pub trait RaftRpc: Send + Sync + 'static {
     fn stream_append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<C>>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<C>, ReplicaStopped>>;
+    ) -> BoxStream<'static, Result<AppendResult<C>, ReplicaStopped>>;
     /// Handles a single append outside the pipeline. Used for heartbeats.
     async fn append_entries(
         &self,
         request: AppendEntriesRequest<C>,
-    ) -> Result<AppendEntriesResponse<C>, ReplicaStopped>;
-    /// Returns whether the replica follows the leader of this vote now, and has the entry. Neither
-    /// need be synced.
-    async fn follows(&self, leader: Vote, entry: Option<LogId>) -> bool;
-    /// Handles a vote request, or a pre-vote request if `pre` is set.
+    ) -> Result<AppendResult<C>, ReplicaStopped>;
+    /// Handles a vote request.
     async fn vote(
         &self,
         request: VoteRequest<C>,
-        pre: bool,
+        kind: VoteKind,
     ) -> Result<VoteResponse<C>, ReplicaStopped>;
     /// Handles a leadership transfer.
     async fn transfer_leader(
@@ -77,10 +86,10 @@ where
     fn stream_append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<C>>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<C>, ReplicaStopped>> {
+    ) -> BoxStream<'static, Result<AppendResult<C>, ReplicaStopped>> {
         let answers = openraft::Raft::stream_append(self, requests);
         let reported = |answer: &_| {
-            if matches!(answer, Ok(Err(StreamAppendError::HigherVote(_)))) {
+            if matches!(answer, Ok(Err(AppendError::HigherVote(_)))) {
                 mark!("stale-leader-refused");
             }
         };
@@ -90,30 +99,24 @@ where
     async fn append_entries(
         &self,
         request: AppendEntriesRequest<C>,
-    ) -> Result<AppendEntriesResponse<C>, ReplicaStopped> {
+    ) -> Result<AppendResult<C>, ReplicaStopped> {
+        if mutants::planted!("heartbeat-awaits-sync") {
+            let last = self.data_metrics().borrow_watched().last_log;
+            let prev_log_id = last.filter(|id| id.leader_id == request.vote.leader_id);
+            let whole_log = AppendEntriesRequest { prev_log_id, ..request.clone() };
+            let _synced = openraft::Raft::append_entries(self, whole_log).await;
+        }
         let answer = openraft::Raft::append_entries(self, request).map_err(stopped).await?;
-        if matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+        if matches!(answer, Err(AppendError::HigherVote(_))) {
             mark!("stale-leader-refused");
         }
         Ok(answer)
     }
 
-    async fn follows(&self, leader: Vote, entry: Option<LogId>) -> bool {
-        let for_any = mutants::planted!("follows-any-leader");
-        let (sender, follows) = oneshot::channel();
-        // `with_raft_state` would log an error whenever the heartbeat's deadline comes first.
-        let asked = self.external_request(move |state| {
-            let has = |entry: LogId| state.log_ids.get(entry.index) == Some(to_raft_log_id(entry));
-            let is_leader = *state.vote_ref() == leader || for_any;
-            let _gone = sender.send(is_leader && entry.is_none_or(has));
-        });
-        asked.await.is_ok() && follows.await == Ok(true)
-    }
-
     async fn vote(
         &self,
         request: VoteRequest<C>,
-        pre: bool,
+        kind: VoteKind,
     ) -> Result<VoteResponse<C>, ReplicaStopped> {
         if mutants::planted!("grants-every-vote") {
             return Ok(VoteResponse::new(request.vote, None, true));
@@ -124,11 +127,24 @@ where
             let newest = |id| to_raft_log_id(LogId { term, ..from_raft_log_id(id) });
             request.last_log_id = request.last_log_id.map(newest);
         }
-        if pre {
-            self.pre_vote(request).map_err(stopped).await
-        } else {
-            openraft::Raft::vote(self, request).map_err(stopped).await
+        if kind == VoteKind::PreVote {
+            let mut response = self.pre_vote(request.clone()).map_err(stopped).await?;
+            response.vote_granted |= is_from_former_leader(&request, &response);
+            return Ok(response);
         }
+        if kind == VoteKind::Transfer {
+            // openraft lifts only the lease of the leader that the request names. Our message names
+            // none, so it stands for any leader of an earlier term.
+            let (sender, own_vote) = oneshot::channel();
+            // `with_raft_state` would log an error whenever the request's deadline comes first.
+            let asked = self.external_request(|state| {
+                let _gone = sender.send(*state.vote_ref());
+            });
+            asked.map_err(stopped).await?;
+            let is_earlier = |own: &Vote| own.leader_id.term < request.vote.leader_id.term;
+            request.leadership_transfer_from = own_vote.await.ok().filter(is_earlier);
+        }
+        openraft::Raft::vote(self, request).map_err(stopped).await
     }
 
     async fn transfer_leader(
@@ -145,8 +161,7 @@ where
     ) -> Result<SnapshotResponse<C>, ReplicaStopped> {
         if !mutants::planted!("installs-stale-snapshot") {
             // During the pull, another leader may have found that this log continues past the
-            // manifest's end. Installing the manifest would move openraft's accepted position back
-            // to that point, so check the log first.
+            // manifest's end. The replica then goes on from its log.
             let follows = AppendEntriesRequest {
                 vote,
                 prev_log_id: snapshot.meta.last_log_id,
@@ -154,17 +169,27 @@ where
                 entries: Vec::new(),
             };
             match openraft::Raft::append_entries(self, follows).map_err(stopped).await? {
-                AppendEntriesResponse::Success => {
+                Ok(_) => {
                     let upto = snapshot.meta.last_log_id.map(|id| id.index);
                     tracing::info!(upto, "snapshot not needed any more: the log has all of it");
                     return Ok(SnapshotResponse::new(vote));
                 }
-                AppendEntriesResponse::HigherVote(vote) => return Ok(SnapshotResponse::new(vote)),
-                AppendEntriesResponse::Conflict | AppendEntriesResponse::PartialSuccess(_) => {}
+                Err(AppendError::HigherVote(vote)) => return Ok(SnapshotResponse::new(vote)),
+                Err(AppendError::Conflict { .. }) => {}
             }
         }
         self.install_full_snapshot(vote, snapshot).map_err(stopped).await
     }
+}
+
+/// Returns whether a pre-vote comes from the very leader that the voter follows, with a log that is
+/// up to date. openraft would grant it the vote, but refuses the pre-vote until its lease ends. A
+/// follower renews that lease when it starts, so a restarted cluster would wait for it.
+fn is_from_former_leader(request: &VoteRequest<C>, voter: &VoteResponse<C>) -> bool {
+    let (candidate, followed) = (request.vote.leader_id, voter.vote.leader_id);
+    candidate.node_id == followed.node_id
+        && candidate.term > followed.term
+        && request.last_log_id >= voter.last_log_id
 }
 
 /// Pins a leader's data while a follower pulls its manifest (S9). Released on drop.

@@ -206,10 +206,9 @@ impl Peer for PeerService {
 
     async fn vote(&self, request: Request<peer::VoteRequest>) -> Rpc<peer::VoteResponse> {
         let (from, request) = self.admit_member(request)?;
-        let (route, pre) = (wire::route_from(request.route).map_err(malformed)?, request.pre_vote);
-        let raft = self.replica(route, from)?;
-        let request = wire::vote_request_from(request).map_err(malformed)?;
-        let answer = raft.vote(request, pre).await.map_err(stopped)?;
+        let raft = self.replica(wire::route_from(request.route).map_err(malformed)?, from)?;
+        let (request, kind) = wire::vote_request_from(request).map_err(malformed)?;
+        let answer = raft.vote(request, kind).await.map_err(stopped)?;
         Ok(Response::new(wire::vote_response_to(&answer)))
     }
 

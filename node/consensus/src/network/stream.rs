@@ -1,12 +1,10 @@
 //! One pipelined append stream from openraft to a follower. The stream is a single state machine
-//! polled only by openraft, so dropping it stops reading the input immediately. A separate task
-//! might still consume entries that belong to the next stream.
+//! polled only by openraft, so dropping it stops reading the input immediately.
 //!
 //! Responses keep request order. The stream ends when the input has ended and nothing is in flight:
-//! only then does a heartbeat count, and without heartbeats an idle leader loses its lease.
-//! Failures are `Unreachable`, so that openraft backs off. The stream connects only after the input
-//! yields a request: openraft's backoff happens inside the input, so a stream that fails before
-//! reading it would be retried in a busy loop that burns a whole core.
+//! only then does openraft go on from a probe to the pipeline. It also reads the stream of a former
+//! leadership to its end, so every wait here has a timeout. Failures are `Unreachable`, so that
+//! openraft backs off. The stream connects only after the input yields a request.
 //!
 //! A request without entries only notifies the follower of a commit, and is delayed briefly.
 //! Usually the next entries arrive meanwhile and carry the same commit. openraft accepts their
@@ -20,10 +18,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
+use openraft::EntryPayload;
 use openraft::base::BoxStream;
 use openraft::errors::{RPCError, Unreachable};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
-use openraft::{EmptyNode, EntryPayload};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::time::{Instant, sleep_until};
 use waymark_node_base::mutants;
 use waymark_proto::ids::ShardId;
@@ -35,7 +33,7 @@ use super::acknowledged::Acknowledged;
 use super::link::Link;
 use super::mux::{Mux, Registration, UnansweredBytes};
 use super::wire;
-use crate::raft::types::{C, Payload, RaftNode};
+use crate::raft::types::{C, Entry};
 
 /// An error that makes openraft back off.
 pub(super) fn unreachable(reason: impl Display) -> RPCError<C> {
@@ -43,7 +41,7 @@ pub(super) fn unreachable(reason: impl Display) -> RPCError<C> {
 }
 
 /// The result that openraft receives for each request.
-pub(super) type Item = Result<StreamAppendResult<C>, RPCError<C>>;
+pub(super) type Item = Result<AppendResult<C>, RPCError<C>>;
 
 /// Bytes counted per entry in addition to its payload.
 const ENTRY_OVERHEAD: usize = 64;
@@ -295,10 +293,9 @@ where
 }
 
 fn size_of_request(request: &AppendEntriesRequest<C>) -> usize {
-    let size = |payload: &EntryPayload<Payload, RaftNode, EmptyNode>| match payload {
+    let size = |entry: &Entry| match &entry.payload {
         EntryPayload::Normal(payload) => payload.0.len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     };
-    request.entries.iter().map(|entry| size(&entry.payload) + ENTRY_OVERHEAD).sum::<usize>()
-        + ENTRY_OVERHEAD
+    request.entries.iter().map(|entry| size(entry) + ENTRY_OVERHEAD).sum::<usize>() + ENTRY_OVERHEAD
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use waymark_node_storage::raft_record as record;
@@ -18,6 +18,7 @@ use waymark_proto::peer;
 
 use super::HeartbeatInfo;
 use super::disk_space::{DiskSpace, SpaceLevel};
+use super::raft_rpc::VoteKind;
 use crate::raft::membership::{decode_membership, encode_membership};
 use crate::raft::types::{
     C, Entry, LogId, Payload, RaftNode, Vote, from_raft_log_id, from_raft_vote, to_raft_log_id,
@@ -152,9 +153,8 @@ pub fn entry_from(entry: peer::Entry) -> Result<Entry, Malformed> {
     Ok(Entry { log_id, payload })
 }
 
-/// Drops a commit that a later leader has made. openraft's replication task reads the commit apart
-/// from its vote, so after a stall it may send both, and a follower would then apply an entry that
-/// was replaced. Both ends check, because the other may run an older program.
+/// Drops a commit that a later leader has made. After a stall, a node of 0.4.0 or earlier may send
+/// one with its old vote, and a follower would then apply an entry that was replaced.
 fn commit_of(vote: Vote, commit: Option<LogId>) -> Option<LogId> {
     // A term may have several leaders, in the order of their ids.
     commit.filter(|commit| commit.leader_id <= vote.leader_id)
@@ -194,12 +194,13 @@ pub fn append_from(request: peer::AppendRequest) -> Result<AppendEntriesRequest<
 
 /// Encodes the outcome of an append.
 #[must_use]
-pub fn answer_to(answer: &StreamAppendResult<C>) -> peer::AppendAnswer {
+pub fn answer_to(answer: &AppendResult<C>) -> peer::AppendAnswer {
     use peer::append_answer::Kind;
     let kind = match answer {
         Ok(last) => Kind::Matched(peer::Matched { last: last.map(log_id_to) }),
-        Err(StreamAppendError::Conflict(at)) => Kind::Conflict(log_id_to(*at)),
-        Err(StreamAppendError::HigherVote(vote)) => Kind::HigherVote(vote_to(*vote)),
+        // Without the hint, the leader finds the end of the log by a binary search.
+        Err(AppendError::Conflict { log_id, .. }) => Kind::Conflict(log_id_to(*log_id)),
+        Err(AppendError::HigherVote(vote)) => Kind::HigherVote(vote_to(*vote)),
     };
     peer::AppendAnswer { kind: Some(kind) }
 }
@@ -208,12 +209,12 @@ pub fn answer_to(answer: &StreamAppendResult<C>) -> peer::AppendAnswer {
 ///
 /// # Errors
 /// When it is empty.
-pub fn answer_from(answer: peer::AppendAnswer) -> Result<StreamAppendResult<C>, Malformed> {
+pub fn answer_from(answer: peer::AppendAnswer) -> Result<AppendResult<C>, Malformed> {
     use peer::append_answer::Kind;
     Ok(match answer.kind.ok_or(Malformed("an empty answer"))? {
         Kind::Matched(matched) => Ok(matched.last.map(log_id_from).transpose()?),
-        Kind::Conflict(at) => Err(StreamAppendError::Conflict(log_id_from(at)?)),
-        Kind::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_from(Some(vote))?)),
+        Kind::Conflict(at) => Err(AppendError::Conflict { log_id: log_id_from(at)?, hint: None }),
+        Kind::HigherVote(vote) => Err(AppendError::HigherVote(vote_from(Some(vote))?)),
     })
 }
 
@@ -224,20 +225,25 @@ pub fn vote_request_to(route: Route, request: &VoteRequest<C>, pre: bool) -> pee
         route: Some(route_to(route)),
         vote: Some(vote_to(request.vote)),
         last: request.last_log_id.map(log_id_to),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
         pre_vote: pre,
     }
 }
 
-/// Decodes a vote request.
+/// Decodes a vote request, and its kind.
 ///
 /// # Errors
 /// When a part is absent.
-pub fn vote_request_from(request: peer::VoteRequest) -> Result<VoteRequest<C>, Malformed> {
+pub fn vote_request_from(
+    request: peer::VoteRequest,
+) -> Result<(VoteRequest<C>, VoteKind), Malformed> {
     let last = request.last.map(log_id_from).transpose()?;
-    let mut vote = VoteRequest::new(vote_from(request.vote)?, last);
-    vote.leadership_transfer = request.leadership_transfer;
-    Ok(vote)
+    let kind = match (request.pre_vote, request.leadership_transfer) {
+        (true, _) => VoteKind::PreVote,
+        (false, true) => VoteKind::Transfer,
+        (false, false) => VoteKind::Election,
+    };
+    Ok((VoteRequest::new(vote_from(request.vote)?, last), kind))
 }
 
 /// Encodes a vote response.

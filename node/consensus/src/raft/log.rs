@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
@@ -15,8 +16,9 @@ use tokio::time::{Instant, sleep};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_storage::journal::{JournalError, ShardLog};
-use waymark_node_storage::raft_record::{EntryKind, LogEntry};
+use waymark_node_storage::raft_record::{self as record, EntryKind, LogEntry};
 
+use super::apply_shutdown::ApplyShutdown;
 use super::membership::{decode_membership, encode_membership};
 use super::types::{
     C, Entry, LogId, Payload, Vote, from_raft_log_id, from_raft_vote, to_raft_log_id, to_raft_vote,
@@ -29,6 +31,9 @@ const READ_PAUSE: Duration = Duration::from_millis(20);
 const MOST_PAUSES: u32 = 10;
 /// I/O errors may be transient, so they are retried for this long instead.
 const DISK_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Stands for a command that is still in the journal. No command is empty.
+const UNREAD: Payload = Payload(Bytes::new());
 
 /// A read skipped the entry at this index.
 #[derive(Debug, thiserror::Error)]
@@ -50,13 +55,20 @@ pub struct RaftLog {
     /// Maximum payload bytes per read for replication or apply. One entry always fits.
     read_bytes: usize,
     repair: Option<Arc<dyn EntryRepair>>,
+    /// Shared with the state machine. It aborts the reads of openraft's tasks, which outlive Raft.
+    pub(super) shutdown: ApplyShutdown,
 }
 
 impl RaftLog {
     /// Wraps a replica's part of the journal.
     #[must_use]
     pub fn new(log: ShardLog, read_bytes: usize) -> Self {
-        Self { log, read_bytes: read_bytes.max(1), repair: None }
+        Self {
+            log,
+            read_bytes: read_bytes.max(1),
+            repair: None,
+            shutdown: ApplyShutdown::default(),
+        }
     }
 
     /// Makes reads fetch unreadable entries from peers before returning (S11).
@@ -67,6 +79,14 @@ impl RaftLog {
 
     /// Reads consecutive entries of `from..to`: at least one, if any exists.
     async fn page(&self, from: u64, to: u64) -> io::Result<Vec<Entry>> {
+        tokio::select! {
+            biased;
+            aborted = self.shutdown.aborted() => Err(aborted),
+            page = self.read_or_repair(from, to) => page,
+        }
+    }
+
+    async fn read_or_repair(&self, from: u64, to: u64) -> io::Result<Vec<Entry>> {
         let (mut attempt, mut passed) = (1, false);
         let until = Instant::now() + DISK_PATIENCE;
         let records = loop {
@@ -124,6 +144,21 @@ impl RaftLog {
         pages.try_flatten()
     }
 
+    /// Returns an entry, with [`UNREAD`] in place of its command.
+    async fn without_command(&self, id: record::LogId, kind: EntryKind) -> io::Result<Entry> {
+        let log_id = to_raft_log_id(id);
+        match kind {
+            EntryKind::Command => Ok(Entry { log_id, payload: EntryPayload::Normal(UNREAD) }),
+            EntryKind::Blank => Ok(Entry { log_id, payload: EntryPayload::Blank }),
+            EntryKind::Membership => self.reader_until(id.index + 1).read(log_id).await,
+        }
+    }
+
+    /// Returns a reader of the entries before the index `end`.
+    pub(super) fn reader_until(&self, end: u64) -> PagedReader<'_> {
+        PagedReader { log: self, end, page: Vec::new().into_iter() }
+    }
+
     fn bounds(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let from = match range.start_bound() {
             Bound::Included(from) => *from,
@@ -139,6 +174,32 @@ impl RaftLog {
     }
 }
 
+/// Reads entries in their order, and holds one page of them at a time.
+pub(super) struct PagedReader<'a> {
+    log: &'a RaftLog,
+    end: u64,
+    page: std::vec::IntoIter<Entry>,
+}
+
+impl PagedReader<'_> {
+    /// Returns an entry of [`RaftLog::entries_stream`] with its command.
+    pub(super) async fn with_command(&mut self, entry: Entry) -> io::Result<Entry> {
+        match &entry.payload {
+            EntryPayload::Normal(command) if *command == UNREAD => self.read(entry.log_id).await,
+            _ => Ok(entry),
+        }
+    }
+
+    async fn read(&mut self, id: LogId) -> io::Result<Entry> {
+        if let Some(entry) = self.page.find(|entry| entry.log_id == id) {
+            return Ok(entry);
+        }
+        self.page = self.log.page(id.index, self.end).await?.into_iter();
+        let entry = self.page.next().filter(|entry| entry.log_id == id);
+        entry.ok_or_else(|| io::Error::other(MissingEntry(id.index)))
+    }
+}
+
 impl RaftLogReader<C> for RaftLog {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
@@ -148,6 +209,8 @@ impl RaftLogReader<C> for RaftLog {
         self.pages(from, to).try_collect().await
     }
 
+    /// Leaves the commands out, for the state machine to read. openraft collects this stream before
+    /// it applies an entry, and after a start the range is all that follows the checkpoint.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -156,7 +219,11 @@ impl RaftLogReader<C> for RaftLog {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (from, to) = self.bounds(&range);
-        self.pages(from, to).boxed()
+        let log = &*self;
+        let kinds = log.log.kinds(from, to);
+        // Only a hole leaves a rest, and a read of it repairs the hole or fails.
+        let rest = log.pages(kinds.last().map_or(from, |(id, _)| id.index + 1), to);
+        stream::iter(kinds).then(|(id, kind)| log.without_command(id, kind)).chain(rest).boxed()
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -223,7 +290,7 @@ impl RaftLogStorage<C> for RaftLog {
 
 fn entry_to(entry: Entry) -> LogEntry {
     let (kind, payload) = match entry.payload {
-        EntryPayload::Blank => (EntryKind::Blank, bytes::Bytes::new()),
+        EntryPayload::Blank => (EntryKind::Blank, Bytes::new()),
         EntryPayload::Normal(command) => (EntryKind::Command, command.0),
         EntryPayload::Membership(members) => (EntryKind::Membership, encode_membership(&members)),
     };

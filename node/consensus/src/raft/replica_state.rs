@@ -103,7 +103,10 @@ pub struct StateMachineParts {
 
 impl ReplicaState {
     /// Restores the applied state from the replica's checkpoint.
-    pub(crate) fn open(parts: StateMachineParts) -> Result<Self, Unreadable> {
+    pub(crate) fn open(
+        parts: StateMachineParts,
+        shutdown: ApplyShutdown,
+    ) -> Result<Self, Unreadable> {
         let live = load(parts.shard, &parts.store)?;
         let key = ReplicaKey { shard: parts.shard, incarnation: parts.replica.incarnation };
         parts.store.follow_log(parts.journal.shard(key));
@@ -128,7 +131,7 @@ impl ReplicaState {
             checkpoint_due: Notify::new(),
             writing: Mutex::default(),
             unannounced: AtomicBool::new(false),
-            shutdown: ApplyShutdown::default(),
+            shutdown,
         })
     }
 

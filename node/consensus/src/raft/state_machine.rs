@@ -10,6 +10,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use tokio_util::sync::DropGuard;
 
 use super::apply_shutdown::ApplyShutdown;
+use super::log::RaftLog;
 use super::replica_state::ReplicaState;
 pub use super::replica_state::{StateMachineParts, Unreadable};
 use super::snapshot::{Builder, SnapshotMeta, snapshot_of};
@@ -22,19 +23,20 @@ pub type Raft = openraft::Raft<C, StateMachine>;
 #[derive(Debug, Clone)]
 pub struct StateMachine {
     pub(crate) applied: Arc<ReplicaState>,
+    log: RaftLog,
     /// Completes [`ApplyShutdown::ended`] when openraft drops the state machine.
     held: Arc<DropGuard>,
 }
 
 impl StateMachine {
-    /// Restores the state machine from its checkpoint (S5).
+    /// Restores the state machine from its checkpoint (S5). It reads its commands from `log`.
     ///
     /// # Errors
     /// When this version cannot decode the checkpoint's rows.
-    pub fn open(parts: StateMachineParts) -> Result<Self, Unreadable> {
-        let applied = Arc::new(ReplicaState::open(parts)?);
+    pub fn open(parts: StateMachineParts, log: RaftLog) -> Result<Self, Unreadable> {
+        let applied = Arc::new(ReplicaState::open(parts, log.shutdown.clone())?);
         let held = applied.shutdown.guard();
-        Ok(Self { applied, held })
+        Ok(Self { applied, log, held })
     }
 
     fn builder(&self) -> Builder {
@@ -57,13 +59,17 @@ impl RaftStateMachine<C> for StateMachine {
         Ok((live.applied.map(to_raft_log_id), live.membership.clone()))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
         S: Stream<Item = Result<EntryResponder<C>, io::Error>> + Unpin + OptionalSend,
     {
         let all = async {
-            while let Some(item) = entries.next().await {
+            let entries: Vec<_> = entries.collect().await;
+            let last = entries.iter().flatten().next_back().map(|(entry, _)| entry.log_id.index);
+            let mut reader = self.log.reader_until(last.map_or(0, |index| index + 1));
+            for item in entries {
                 let (entry, responder) = item?;
+                let entry = reader.with_command(entry).await?;
                 self.applied.store.make_room().await;
                 let reply = self.applied.apply(entry).map_err(|later| {
                     let _first = self.applied.later_entry.set(later.clone());

@@ -58,7 +58,9 @@ impl RaftTypeConfig for C {
     type Term = u64;
     type LeaderId = LeaderId<u64, RaftNode>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Payload, RaftNode, EmptyNode>;
+    type Membership = openraft::Membership<RaftNode, EmptyNode>;
+    type MembershipEdit = openraft::ChangeMembers<RaftNode, EmptyNode>;
+    type Payload = openraft::EntryPayload<Payload, Self::Membership>;
     type Entry = openraft::Entry<
         <Self::LeaderId as RaftLeaderId>::Committed,
         <Self as RaftTypeConfig>::Payload,

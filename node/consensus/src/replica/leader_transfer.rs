@@ -32,7 +32,7 @@ impl Shard {
     /// Hands the leadership to a replica that is up to date (S13). Proposals wait meanwhile.
     ///
     /// # Errors
-    /// When this node does not lead, or the target lags.
+    /// When this node does not lead, the target lags, or it does not win the election.
     #[boxed]
     pub async fn transfer_to(&self, node: NodeId) -> Result<(), ProposeError> {
         let core = &self.core;
@@ -51,18 +51,21 @@ impl Shard {
         }
         tracing::info!(shard = %self.id(), to = %to, "transferring the leadership");
         *core.handed_over_at.lock() = Some(Instant::now());
+        let term = self.leadership().term;
         let asked = core.raft.trigger().transfer_leader(RaftNode(to)).await;
         asked.map_err(|_| ProposeError::NotHere(self.id()))?;
         let mut leadership = core.leadership.subscribe();
-        let moved = leadership.wait_for(|now| now.leader != Some(self.replica().node));
-        match timeout(core.transfer_patience, moved).await {
-            Ok(_) => {
-                *core.handed_over_at.lock() = Some(Instant::now());
-                mark!("leader-handed-over");
-                Ok(())
-            }
-            Err(_) => Err(ProposeError::NoQuorum(self.id())),
+        // If the target is late, this replica campaigns too, and may win.
+        let elected = leadership.wait_for(|now| now.term > term && now.leader.is_some());
+        if timeout(core.transfer_patience, elected).await.is_err() {
+            return Err(ProposeError::NoQuorum(self.id()));
         }
+        *core.handed_over_at.lock() = Some(Instant::now());
+        if self.leadership().leader != Some(node) {
+            return Err(self.not_leader());
+        }
+        mark!("leader-handed-over");
+        Ok(())
     }
 }
 

@@ -33,8 +33,8 @@ pub(crate) async fn publish(shard: &Shard) -> Fatal<C> {
         };
         set(shard, now);
         tokio::select! {
-            // Fails once the replica's task has ended for any reason. The full metrics are not
-            // watched, because they change with every entry.
+            // Fails once the replica's task has ended for any reason. These metrics change with
+            // each message from a leader, and the full ones several times for each entry.
             changed = changes.changed() => if changed.is_err() { break },
             _ = leading.changed() => {}
             _ = followed.changed() => {}

@@ -1,8 +1,8 @@
 //! Replaces the leaders of a dead process without waiting for the election timeout (S32). Never
 //! decides an election: the voters do, by Raft's rules.
 //!
-//! openraft's transfer message lifts the voters' lease, but skips the pre-vote. The probes take its
-//! place: a majority must each have had a connection refused.
+//! A transfer's election lifts the voters' lease (`VoteKind::Transfer`), but skips the pre-vote.
+//! The probes take its place: a majority must each have had a connection refused.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -22,9 +22,8 @@ pub(crate) fn raft_config(options: &ConsensusOptions) -> Result<Arc<Config>, Sta
     let election_max = millis(options.settings.election_max);
     let config = Config {
         cluster_name: "waymark".to_owned(),
-        // `heartbeat_timer` triggers the heartbeats, but `heartbeat_interval` still matters. A
-        // fifth of it is the election tick. It is also the timeout for a heartbeat's response, for
-        // connecting an append stream, and for a transferring leader's wait for its successor.
+        // `heartbeat_timer` triggers the heartbeats. `heartbeat_interval` is the timeout for their
+        // responses, for connecting an append stream, and for a removed leader's successor.
         enable_heartbeat: false,
         heartbeat_interval: millis(options.settings.election_min).saturating_sub(1).max(1),
         election_timeout_min: millis(options.settings.election_min),
@@ -42,7 +41,7 @@ pub(crate) fn raft_config(options: &ConsensusOptions) -> Result<Arc<Config>, Sta
         // The network aborts a stalled pull (S9), so this timeout must never fire.
         install_snapshot_timeout: u64::from(u32::MAX),
         quorum_loss_probe_interval: Some(election_max.saturating_mul(2)),
-        backoff: "20ms 40ms 80ms ...200ms".to_owned(),
+        backoff: Some("20ms 40ms 80ms ...200ms".to_owned()),
         // The backstop of S10: without it a follower that lost entries stops the healthy leader.
         allow_log_reversion: Some(true),
         ..Config::default()

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::errors::Fatal;
+use openraft::ConfigError;
+use openraft::errors::RaftError;
 use tokio::time::{Instant, sleep};
 use waymark_node_base::mutants;
 use waymark_node_state::LaterEntry;
@@ -51,7 +52,7 @@ enum OpenFailure {
     #[error(transparent)]
     State(#[from] Unreadable),
     #[error("{}", in_plain_words(.0))]
-    Raft(Box<Fatal<C>>),
+    Raft(Box<RaftError<C, ConfigError>>),
 }
 
 /// Opens a replica and keeps it alive in the background.
@@ -109,7 +110,7 @@ async fn open_parts(
     let repairer = LogRepairer::new(log.clone(), network.clone());
     let log = RaftLog::new(log, context.options.settings.append_bytes.in_memory())
         .repaired_by(Arc::new(repairer));
-    let machine = StateMachine::open(StateMachineParts {
+    let parts = StateMachineParts {
         shard,
         replica,
         journal,
@@ -118,7 +119,8 @@ async fn open_parts(
         catalog_changed: Arc::clone(&context.replicas.catalog_changed),
         features: context.features.clone(),
         directory: context.directory().clone(),
-    })?;
+    };
+    let machine = StateMachine::open(parts, log.clone())?;
     let applied = Arc::clone(&machine.applied);
     let network = network.factory(shard, replica);
     let config = Arc::clone(&context.raft_config);
@@ -143,7 +145,8 @@ async fn run(context: Arc<NodeContext>, first: Shard, started: StartedReplica) {
             reason = checkpointer.run(&started.checkpoint) => return context.shutdown.fail(&reason),
             died = leadership::publish(&shard) => died,
         };
-        if context.shutdown.stopping.is_cancelled() || matches!(died, Fatal::Stopped) {
+        // The cause tells nothing: openraft also reports a plain stop after a panic in apply.
+        if context.shutdown.stopping.is_cancelled() {
             return;
         }
         if let Some(later) = shard.core.applied.later_entry.get() {

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 use waymark_node_base::mutants;
 use waymark_node_config::{JournalSection, Size, StoreSection};
+use waymark_node_consensus::raft::log::RaftLog;
 use waymark_node_consensus::raft::state_machine::{StateMachine, StateMachineParts};
 use waymark_node_consensus::raft::types::{Entry, Payload, to_raft_log_id};
 use waymark_node_consensus::{ApplyObserver, FeatureGate, Leadership};
@@ -70,7 +71,8 @@ impl Replica {
             catalog_changed: Arc::new(Notify::new()),
             features: FeatureGate::default(),
         };
-        let machine = StateMachine::open(ground).map_err(|error| error.to_string())?;
+        let log = RaftLog::new(journal.shard(KEY), 1 << 20);
+        let machine = StateMachine::open(ground, log).map_err(|error| error.to_string())?;
         Ok(Self { store, shard, machine })
     }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream;
-use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
+use futures::{TryStreamExt, stream};
+use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use tempfile::TempDir;
@@ -28,6 +28,8 @@ use crate::cluster::{Notes, offset_commit, store_options};
 use crate::stalled_disk::StalledDisk;
 
 const SHARD: ShardId = ShardId(1);
+/// A page holds a few of the entries of these tests.
+const PAGE_BYTES: usize = 256;
 
 async fn open(folder: &TempDir) -> (RaftLog, StateMachine) {
     open_on(Arc::new(RealDisk::open(folder.path()).unwrap())).await
@@ -42,7 +44,7 @@ async fn open_on(disk: Arc<dyn Disk>) -> (RaftLog, StateMachine) {
     let tables = Arc::new(MemoryTables::default());
     let store = Store::open(disk, tables, store_options()).await.unwrap();
     let key = ReplicaKey { shard: SHARD, incarnation: 0 };
-    let log = RaftLog::new(journal.shard(key), 1 << 20);
+    let log = RaftLog::new(journal.shard(key), PAGE_BYTES);
     let ground = StateMachineParts {
         directory: waymark_node_consensus::Directory::default(),
         shard: SHARD,
@@ -53,7 +55,7 @@ async fn open_on(disk: Arc<dyn Disk>) -> (RaftLog, StateMachine) {
         catalog_changed: Arc::new(Notify::new()),
         features: FeatureGate::default(),
     };
-    (log, StateMachine::open(ground).unwrap())
+    (log.clone(), StateMachine::open(ground, log).unwrap())
 }
 
 struct Stores;
@@ -89,6 +91,29 @@ async fn a_replica_stops_at_an_entry_of_an_unknown_kind_and_names_it() {
     assert!(error.to_string().contains("index 1: command kind 500"), "{error}");
     let (applied, _) = machine.applied_state().await.unwrap();
     assert_eq!(applied.map(|id| id.index), Some(0));
+}
+
+#[tokio::test]
+async fn entries_that_wait_to_be_applied_hold_no_commands_in_memory() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut log, mut machine) = open(&folder).await;
+    let blank = Entry { payload: EntryPayload::Blank, ..entry(20) };
+    let unknown = EntryPayload::Normal(Payload(vec![1, 0xa2, 0x1f, 0].into()));
+    let entries = (0..20).map(entry).chain([blank]).chain((21..50).map(entry));
+    let entries = entries.chain([Entry { payload: unknown, ..entry(50) }]);
+    log.append(entries, IOFlushed::noop()).await.unwrap();
+
+    let waiting: Vec<Entry> = log.entries_stream(0..51).await.try_collect().await.unwrap();
+    let bytes = |entry: &Entry| match &entry.payload {
+        EntryPayload::Normal(command) => command.0.len(),
+        _ => 0,
+    };
+    assert_eq!(waiting.iter().map(bytes).collect::<Vec<_>>(), [0; 51]);
+
+    // Only the last command is unknown, so the error shows that each entry got its own.
+    let waiting = stream::iter(waiting.into_iter().map(|entry| Ok((entry, None))));
+    let error = machine.apply(waiting).await.unwrap_err();
+    assert!(error.to_string().contains("index 50: command kind 500"), "{error}");
 }
 
 /// Appends ten entries, applies five, checkpoints and restarts. Returns the applied index and the
@@ -173,6 +198,16 @@ async fn ends() -> (bool, bool) {
 #[tokio::test]
 async fn a_replica_has_ended_once_nothing_is_applied_any_more() {
     assert_eq!(ends().await, (false, true));
+}
+
+#[tokio::test]
+async fn a_replica_that_ends_reads_its_log_no_more() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut log, machine) = open(&folder).await;
+    log.append((0..3).map(entry), IOFlushed::noop()).await.unwrap();
+    assert!(log.limited_get_log_entries(0, 3).await.is_ok());
+    machine.shutdown().begin();
+    assert!(log.limited_get_log_entries(0, 3).await.is_err());
 }
 
 /// A stopped replica and its restarted successor must not write rows concurrently.

@@ -13,7 +13,7 @@ use super::frame::{FrameFact, HEAD};
 use super::queue::{QueueState, Queued};
 use super::state::{Hole, ReplicaLog};
 use super::{FlushCallback, Handle, JournalError, read};
-use crate::raft_record::{LogEntry, LogId, Vote};
+use crate::raft_record::{EntryKind, LogEntry, LogId, Vote};
 
 /// Payloads smaller than this are copied, so that a few of them never keep a whole receive buffer
 /// alive.
@@ -79,6 +79,16 @@ impl ShardLog {
     #[must_use]
     pub fn id_at(&self, index: u64) -> Option<LogId> {
         self.with_log(|log| log.id_at(index))
+    }
+
+    /// Returns the id and the kind of each entry of a range that the log has, up to the first hole.
+    #[must_use]
+    pub fn kinds(&self, from: u64, to: u64) -> Vec<(LogId, EntryKind)> {
+        let kinds = self.with_log(|log| {
+            let kind_at = |index| Some((log.id_at(index)?, log.row(index)?.kind));
+            Some((from.max(log.first())..to).map_while(kind_at).collect())
+        });
+        kinds.unwrap_or_default()
     }
 
     /// Journal bytes that this log keeps alive (entries not purged).

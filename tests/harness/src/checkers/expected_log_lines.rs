@@ -23,6 +23,7 @@ const DISK: &[FaultKind] =
     &[FaultKind::Down, FaultKind::DiskFails, FaultKind::ReadsFail, FaultKind::DiskFull];
 /// The causes in `DISK`, plus those that stop a replica for replacement.
 const ENDS: &[FaultKind] = &[
+    FaultKind::Nodes,
     FaultKind::Down,
     FaultKind::DiskFails,
     FaultKind::ReadsFail,
@@ -338,7 +339,7 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
                 "leaders change while a replica is swapped",
             ),
             expected(
-                "the second step error: committed leader id mismatch",
+                "the first step error: committed leader id mismatch",
                 &[FaultKind::Moves, FaultKind::Down, FaultKind::Cut, FaultKind::DiskSlow],
                 "a leader is elected again while a replica is swapped, and must decide anew",
             ),

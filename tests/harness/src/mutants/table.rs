@@ -171,13 +171,6 @@ pub const TABLE: &[Mutant] = &[
         1,
     ),
     mutant(
-        "heartbeat-stream-never-ends",
-        "G7",
-        Profile::LeaderPartition,
-        Says("never began to serve"),
-        1,
-    ),
-    mutant(
         "full-disk-accepted",
         "G8",
         Profile::DiskFull,

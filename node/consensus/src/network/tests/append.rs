@@ -340,5 +340,5 @@ async fn an_unreachable_peer_is_told_only_after_the_input_was_read() {
     let output = way.stream_append(backing_off, option()).await.unwrap();
     let answers: Vec<_> = output.collect().await;
     assert!(matches!(answers[..], [Err(RPCError::Unreachable(_))]), "{answers:?}");
-    assert!(start.elapsed() >= Duration::from_secs(3), "openraft's back-off was waited out");
+    assert!(start.elapsed() >= Duration::from_secs(3), "the stream has waited for its input");
 }

@@ -3,12 +3,12 @@
 use futures::{StreamExt, future, stream};
 use openraft::errors::RPCError;
 use openraft::network::RaftNetworkV2;
-use openraft::raft::{StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendError, AppendResult, TransferLeaderRequest, VoteRequest};
 use waymark_node_base::mutants;
 
 use super::*;
 
-type HeartbeatAnswer = Result<StreamAppendResult<C>, RPCError<C>>;
+type HeartbeatAnswer = Result<AppendResult<C>, RPCError<C>>;
 
 /// A heartbeat as openraft sends it: a stream of one request, read to its end.
 async fn beat(nodes: &Nodes, shard: u32) -> HeartbeatAnswer {
@@ -47,13 +47,13 @@ async fn a_slow_shard_delays_no_other_heartbeat() {
     assert!(fast.is_ok());
     assert!(took < Duration::from_millis(50), "{took:?}");
     assert!(matches!(slow, Err(RPCError::Unreachable(_))), "{slow:?}");
-    assert!(start.elapsed() <= Duration::from_millis(310), "ends before openraft's own limit");
+    assert!(start.elapsed() <= Duration::from_millis(310), "it ends by its deadline");
 }
 
 async fn conflict_is_seen() -> bool {
     let nodes = Nodes::start(&NetworkOptions::default());
     nodes.node(2).replica(0).conflicts.store(true, SeqCst);
-    matches!(beat(&nodes, 0).await, Ok(Err(StreamAppendError::Conflict(_))))
+    matches!(beat(&nodes, 0).await, Ok(Err(AppendError::Conflict { .. })))
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ use futures::{Stream, StreamExt, future};
 use openraft::async_runtime::WatchReceiver;
 use openraft::entry::RaftEntry;
 use openraft::network::RaftNetworkV2;
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::{AppendError, VoteRequest};
 use openraft::storage::{
     EntryResponder, IOFlushed, LogState, RaftLogReader, RaftLogStorage, RaftStateMachine,
 };
@@ -17,9 +17,9 @@ use openraft::{Config, OptionalSend, RaftSnapshotBuilder, SnapshotPolicy};
 use tokio::time::sleep;
 use waymark_node_base::mutants;
 
-use super::super::raft_rpc::ReplicaStopped;
+use super::super::raft_rpc::{ReplicaStopped, VoteKind};
 use super::*;
-use crate::raft::types::{Manifest, Membership, from_raft_log_id};
+use crate::raft::types::{Manifest, Membership};
 
 type Raft = openraft::Raft<C, StateMachine>;
 type Snapshot = crate::raft::types::Snapshot;
@@ -165,7 +165,7 @@ fn config() -> Arc<Config> {
         enable_pre_vote: Some(true),
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: 0,
-        backoff: "20ms 40ms 80ms 160ms".into(),
+        backoff: Some("20ms 40ms 80ms 160ms".into()),
         ..Config::default()
     };
     Arc::new(config.validate().unwrap())
@@ -279,15 +279,6 @@ async fn a_late_replica_pulls_a_manifest_and_goes_on_from_there() {
     assert_eq!(late.metrics().borrow_watched().snapshot.unwrap().index, checkpoint);
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_idle_leader_without_heartbeats_that_end_loses_its_lease() {
-    let _planted = mutants::plant("heartbeat-stream-never-ends");
-    let nodes = Nodes::start(&NetworkOptions::default());
-    let rafts = three(&nodes).await;
-    sleep(Duration::from_secs(60)).await;
-    assert!(write(&rafts[0], 10).await.is_err());
-}
-
 /// Sends a follower a manifest that ends within its log, then its next entry, and checks the
 /// responses. The follower knows of no commit.
 async fn offered_what_its_log_has() -> Result<(), String> {
@@ -297,15 +288,18 @@ async fn offered_what_its_log_has() -> Result<(), String> {
     let reported = |error: ReplicaStopped| error.to_string();
     for index in 0..=5 {
         let answer = rpc.append_entries(append(index, 10)).await.map_err(reported)?;
-        assert!(matches!(answer, AppendEntriesResponse::Success), "{index}: {answer:?}");
+        assert!(answer.is_ok(), "{index}: {answer:?}");
     }
     let meta = Meta { last_log_id: Some(log_id(3)), ..Meta::default() };
     let snapshot = Snapshot { meta, snapshot: Manifest::new() };
     let answer = rpc.install(leader_vote(1), snapshot).await.map_err(reported)?;
     assert_eq!(answer.vote, leader_vote(1));
     let answer = rpc.append_entries(append(6, 10)).await.map_err(reported)?;
-    assert!(matches!(answer, AppendEntriesResponse::Success), "{answer:?}");
-    Ok(())
+    assert!(answer.is_ok(), "{answer:?}");
+    match follower.get_snapshot().await.unwrap() {
+        Some(_) => Err("the manifest was installed".to_owned()),
+        None => Ok(()),
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -323,7 +317,7 @@ async fn a_manifest_that_is_installed_below_the_end_of_the_log_is_caught() {
 async fn follower_with_a_hung_disk(nodes: &Nodes) -> Raft {
     let log = MemoryLog::default();
     let follower = start_on(log.clone(), nodes.node(2), Manifest::new()).await;
-    follower.append_entries(append(0, 10)).await.unwrap();
+    follower.append_entries(append(0, 10)).await.unwrap().unwrap();
     log.0.lock().unsynced = Some(Vec::new());
     let mut way = nodes.node(1).towards(2, 0, false).await;
     let appended = way.append_entries(append(1, 10), option());
@@ -338,23 +332,45 @@ async fn a_heartbeat_is_answered_while_entries_wait_for_their_sync() {
     let _follower = follower_with_a_hung_disk(&nodes).await;
     let mut way = nodes.node(1).towards(2, 0, true).await;
     let answer = way.append_entries(heartbeat(0), option()).await;
-    assert!(matches!(answer, Ok(AppendEntriesResponse::Success)), "{answer:?}");
+    assert!(matches!(answer, Ok(Ok(_))), "{answer:?}");
     let _planted = mutants::plant("heartbeat-awaits-sync");
     assert!(way.append_entries(heartbeat(0), option()).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_follows_only_its_newest_leader_and_only_with_entries_that_it_has() {
+async fn a_replica_with_a_hung_disk_refuses_the_heartbeat_of_a_deposed_leader() {
     let nodes = Nodes::start(&NetworkOptions::default());
-    let follower = follower_with_a_hung_disk(&nodes).await;
-    let follows =
-        |term, index| follower.follows(leader_vote(term), Some(from_raft_log_id(log_id(index))));
-    assert!(follows(1, 0).await);
-    assert!(!follows(1, 2).await);
+    let _follower = follower_with_a_hung_disk(&nodes).await;
     let successor = AppendEntriesRequest { vote: leader_vote(2), ..heartbeat(0) };
     let mut way = nodes.node(1).towards(2, 0, true).await;
-    way.append_entries(successor, option()).await.unwrap();
-    assert!(!follows(1, 0).await, "a deposed leader would confirm a stale read");
-    let _planted = mutants::plant("follows-any-leader");
-    assert!(follows(1, 0).await);
+    way.append_entries(successor, option()).await.unwrap().unwrap();
+    let answer = way.append_entries(heartbeat(0), option()).await.unwrap();
+    assert_eq!(answer, Err(AppendError::HigherVote(leader_vote(2))));
+}
+
+/// Returns whether node 2 grants a vote while it follows node 1 in term 1, and has the entry 0.
+async fn follower_grants(kind: VoteKind, term: u64, candidate: u32, last: Option<LogId>) -> bool {
+    let nodes = Nodes::start(&NetworkOptions::default());
+    let follower = start(nodes.node(2), Manifest::new()).await;
+    follower.append_entries(append(0, 10)).await.unwrap().unwrap();
+    let request = VoteRequest::new(Vote::new(term, RaftNode(replica(candidate))), last);
+    RaftRpc::vote(&follower, request, kind).await.unwrap().vote_granted
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_lifts_only_the_lease_of_a_leader_of_an_earlier_term() {
+    let last = Some(log_id(0));
+    assert!(follower_grants(VoteKind::Transfer, 2, 3, last).await);
+    assert!(!follower_grants(VoteKind::Transfer, 1, 3, last).await);
+    assert!(!follower_grants(VoteKind::Transfer, 2, 3, None).await);
+    assert!(!follower_grants(VoteKind::Election, 2, 3, last).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_leader_does_not_wait_for_its_own_lease() {
+    let last = Some(log_id(0));
+    assert!(follower_grants(VoteKind::PreVote, 2, 1, last).await);
+    assert!(follower_grants(VoteKind::Election, 2, 1, last).await);
+    assert!(!follower_grants(VoteKind::PreVote, 2, 1, None).await);
+    assert!(!follower_grants(VoteKind::PreVote, 2, 3, last).await);
 }

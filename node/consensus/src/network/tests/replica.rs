@@ -8,18 +8,17 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Duration, sleep};
 use waymark_macros::async_impl;
-use waymark_node_storage::raft_record::LogId;
 use waymark_node_storage::shard_store::{MissingRange, StoreError};
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 
-use super::super::raft_rpc::{FilesHeld, RaftRpc, ReplicaStopped, SegmentFiles};
+use super::super::raft_rpc::{FilesHeld, RaftRpc, ReplicaStopped, SegmentFiles, VoteKind};
 use crate::raft::types::{C, Snapshot, Vote};
 
 /// Grants everything, counts requests, and responds to appends only while its gate is open.
@@ -68,7 +67,7 @@ impl RaftRpc for FakeReplica {
     fn stream_append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<C>>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<C>, ReplicaStopped>> {
+    ) -> BoxStream<'static, Result<AppendResult<C>, ReplicaStopped>> {
         self.streams.fetch_add(1, SeqCst);
         let counted = CountedStream(Arc::clone(&self.streams));
         let (taken, open, stopped) =
@@ -83,7 +82,7 @@ impl RaftRpc for FakeReplica {
                     let _gone = open.wait_for(|open| *open).await;
                     let last = request.entries.last().map(|entry| entry.log_id);
                     if let (true, Some(lacks)) = (conflicts.load(SeqCst), request.prev_log_id) {
-                        return Ok(Err(StreamAppendError::Conflict(lacks)));
+                        return Ok(Err(AppendError::Conflict { log_id: lacks, hint: None }));
                     }
                     if stopped { Err(ReplicaStopped("stopped".into())) } else { Ok(Ok(last)) }
                 }
@@ -93,28 +92,25 @@ impl RaftRpc for FakeReplica {
     }
     async fn append_entries(
         &self,
-        _: AppendEntriesRequest<C>,
-    ) -> Result<AppendEntriesResponse<C>, ReplicaStopped> {
+        request: AppendEntriesRequest<C>,
+    ) -> Result<AppendResult<C>, ReplicaStopped> {
         self.check()?;
         self.beats.fetch_add(1, SeqCst);
         let mut open = self.open.subscribe();
         let _gone = open.wait_for(|open| *open).await.map(|_| ());
-        if self.conflicts.load(SeqCst) {
-            return Ok(AppendEntriesResponse::Conflict);
-        }
-        Ok(AppendEntriesResponse::Success)
-    }
-    async fn follows(&self, _: Vote, _: Option<LogId>) -> bool {
-        false
+        Ok(match request.prev_log_id.filter(|_| self.conflicts.load(SeqCst)) {
+            Some(log_id) => Err(AppendError::Conflict { log_id, hint: None }),
+            None => Ok(request.prev_log_id),
+        })
     }
     async fn vote(
         &self,
         request: VoteRequest<C>,
-        pre: bool,
+        kind: VoteKind,
     ) -> Result<VoteResponse<C>, ReplicaStopped> {
         self.check()?;
         // Grants only pre-votes, so that tests can distinguish the two by the response.
-        Ok(VoteResponse::new(request.vote, request.last_log_id, pre))
+        Ok(VoteResponse::new(request.vote, request.last_log_id, kind == VoteKind::PreVote))
     }
     async fn transfer_leader(
         &self,

@@ -1,13 +1,15 @@
 //! Round-trip tests of every request and response, through messages and bytes.
 
 use openraft::raft::{
-    StreamAppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use proptest::prelude::*;
 use prost::Message;
 
+use super::super::raft_rpc::VoteKind;
 use super::super::wire::*;
 use super::*;
+use crate::raft::membership::RaftMembership;
 use crate::raft::membership::tests::{any_log_id, any_membership, any_replica};
 
 /// Encodes and decodes a message.
@@ -24,7 +26,7 @@ fn any_vote() -> impl Strategy<Value = Vote> {
     })
 }
 
-fn any_payload() -> impl Strategy<Value = EntryPayload<Payload, RaftNode, EmptyNode>> {
+fn any_payload() -> impl Strategy<Value = EntryPayload<Payload, RaftMembership>> {
     prop_oneof![
         Just(EntryPayload::Blank),
         proptest::collection::vec(any::<u8>(), 0..40)
@@ -66,21 +68,21 @@ proptest! {
 
     #[test]
     fn append_answers_read_back(last in maybe_log_id(), at in any_log_id(), vote in any_vote()) {
-        for answer in
-            [Ok(last), Err(StreamAppendError::Conflict(at)), Err(StreamAppendError::HigherVote(vote))]
-        {
+        let conflict = AppendError::Conflict { log_id: at, hint: None };
+        for answer in [Ok(last), Err(conflict), Err(AppendError::HigherVote(vote))] {
             prop_assert_eq!(answer_from(trip(answer_to(&answer))), Ok(answer));
         }
     }
 
     #[test]
     fn votes_read_back(vote in any_vote(), last in maybe_log_id(), flag in any::<bool>()) {
-        let mut request = VoteRequest::new(vote, last);
-        request.leadership_transfer = flag;
         let route = Route { shard: ShardId(1), from: replica(1), to: replica(2) };
-        let message = trip(vote_request_to(route, &request, flag));
-        prop_assert_eq!(message.pre_vote, flag);
-        prop_assert_eq!(vote_request_from(message), Ok(request));
+        for kind in [VoteKind::PreVote, VoteKind::Election, VoteKind::Transfer] {
+            let mut request = VoteRequest::new(vote, last);
+            request.leadership_transfer_from = (kind == VoteKind::Transfer).then_some(vote);
+            let message = trip(vote_request_to(route, &request, kind == VoteKind::PreVote));
+            prop_assert_eq!(vote_request_from(message), Ok((VoteRequest::new(vote, last), kind)));
+        }
         let response = VoteResponse::new(vote, last, flag);
         prop_assert_eq!(vote_response_from(trip(vote_response_to(&response))), Ok(response));
     }
