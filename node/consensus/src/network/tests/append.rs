@@ -308,7 +308,7 @@ async fn a_full_node_goes_on_answering_its_leader_and_takes_entries_once_it_has_
     let full = &nodes.node(2).host.full;
     full.store(true, SeqCst);
     let mut beats = nodes.node(1).towards(2, 5, true).await;
-    beats.append_entries(heartbeat(0), option()).await.expect("a heartbeat");
+    beats.append_entries(heartbeat(0), option()).await.expect("a heartbeat").unwrap();
     let empty = answers(&mut way, vec![heartbeat(0)]).await;
     assert!(matches!(empty[..], [Ok(Ok(_))]), "an append without entries: {empty:?}");
     full.store(false, SeqCst);
