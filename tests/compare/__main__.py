@@ -5,11 +5,11 @@ import os
 import re
 import sys
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from . import long_run, rows, tools
+from . import distance, long_run, rows, tools
 from .chart import chart
 from .clusters import KAFKA_LISTENERS, NODES, WAYMARK_LISTENERS, Cluster, Kafka, Waymark
 from .comparison import Comparison
@@ -54,8 +54,8 @@ def parser_of(command: str, description: str, runs_clusters: bool = True) -> Arg
     return parser
 
 
-def comparison_parser() -> ArgumentParser:
-    parser = parser_of("", "Measures Waymark beside Kafka. `long-run` and `report` have their own --help.")
+def comparison_parser(command: str, description: str, row_names: list[str], warm_ups: int) -> ArgumentParser:
+    parser = parser_of(command, description)
     add = parser.add_argument
     add("--before", type=program, metavar="PATH", help="an older Waymark, to which the table gives ratios")
     add(
@@ -67,10 +67,15 @@ def comparison_parser() -> ArgumentParser:
         help="a Waymark to measure in place of a new build; repeatable. Without --before, ratios are to the first",
     )
     add("--systems", type=names, help=f"with commas: {WAYMARK}, {BEFORE}, {', '.join(KAFKAS)}, a NAME (all)")
-    add("--rows", type=names, default=rows.NAMES, help=f"with commas: {', '.join(rows.NAMES)} (all)")
+    add("--rows", type=names, default=row_names, help=f"with commas: {', '.join(row_names)} (all)")
     add("--rounds", type=within(int, 1), default=3, help="turns of each system in each row (3)")
     add("--secs", type=within(float, 1), default=5, help="seconds that count in a turn; some loads scale with it (5)")
-    add("--warm-ups", type=within(int, 0), default=15, help="the most rounds of Kafka's warm-up of a row (15)")
+    add(
+        "--warm-ups",
+        type=within(int, 0),
+        default=warm_ups,
+        help=f"the most rounds of Kafka's warm-up of a row ({warm_ups})",
+    )
     return parser
 
 
@@ -101,24 +106,37 @@ def choose_systems(parser: ArgumentParser, options: Namespace) -> dict[str, Path
             parser.error(f"two programs are called {name}")
         known[name] = path
     known |= ({BEFORE: options.before} if options.before else {}) | dict.fromkeys(KAFKAS)
-    for kind, chosen, legal in (("system", options.systems or [], known), ("row", options.rows, rows.NAMES)):
+    row_names = parser.get_default("rows")
+    for kind, chosen, legal in (("system", options.systems or [], known), ("row", options.rows, row_names)):
         if unknown := [name for name in chosen if name not in legal]:
             parser.error(f"no {kind} is called {unknown[0]!r}; there are {', '.join(legal)}")
     return {name: known[name] for name in options.systems or known}
 
 
 def compare(arguments: list[str]) -> bool:
-    parser = comparison_parser()
+    description = "Measures Waymark beside Kafka. `distance`, `long-run` and `report` have their own --help."
+    return run_rows(comparison_parser("", description, rows.NAMES, warm_ups=15), arguments, rows.STAGES)
+
+
+def compare_at_distance(arguments: list[str]) -> bool:
+    description = "Measures Waymark beside Kafka with a round trip between the nodes, and with one node in trouble."
+    return run_rows(comparison_parser("distance", description, distance.NAMES, warm_ups=2), arguments, distance.STAGES)
+
+
+def run_rows(parser: ArgumentParser, arguments: list[str], among: Sequence[Sequence[rows.Row]]) -> bool:
     options = parser.parse_args(arguments)
-    systems, stages = choose_systems(parser, options), rows.select(options.rows)
+    systems, stages = choose_systems(parser, options), rows.select(options.rows, among)
     has_kafka = any(name in KAFKAS for name in systems)
     programs = {name: path or tools.build_waymark() for name, path in systems.items() if name not in KAFKAS}
     # Nothing may be built or downloaded while clusters run.
     tools.load_driver()
     if has_kafka:
         tools.library("kafka-server")
-    if any(row.name in rows.JAVA_ROWS for stage in stages for row in stage):
-        tools.library("kafka-tools")
+    for row in (row for stage in stages for row in stage):
+        if row.library:
+            tools.library(row.library)
+        if row.round_trip_ms:
+            tools.slow_syncs_library()
     options.out.mkdir(parents=True, exist_ok=True)
     results = Results(options.out / "results.csv")
     with clusters_folder(options, WAYMARK_LISTENERS + (KAFKA_LISTENERS if has_kafka else ())) as folder:
@@ -164,7 +182,7 @@ def report(arguments: list[str]) -> bool:
 
 
 def main(arguments: list[str]) -> int:
-    commands = {"long-run": run_long, "report": report}
+    commands = {"distance": compare_at_distance, "long-run": run_long, "report": report}
     command = commands.get(arguments[0]) if arguments else None
     try:
         return 0 if (command(arguments[1:]) if command else compare(arguments)) else 1

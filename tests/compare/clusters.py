@@ -15,14 +15,16 @@ Figures = dict[str, float]
 NODES = (1, 2, 3)
 # A node listens at the first port of the run, plus one of these, plus its id.
 CLIENT, PEER, WAYMARK_KAFKA, METRICS, BROKER, CONTROLLER = range(0, 60, 10)
-WAYMARK_LISTENERS = (CLIENT, PEER, WAYMARK_KAFKA, METRICS)
-KAFKA_LISTENERS = (BROKER, CONTROLLER)
+# At a distance, brokers have a listener for each other, and peers call a relay on the next ports.
+BROKER_PEER = BROKER + len(NODES)
+RELAYED = len(NODES)
+WAYMARK_LISTENERS = (CLIENT, PEER, PEER + RELAYED, WAYMARK_KAFKA, METRICS)
+KAFKA_LISTENERS = (BROKER, BROKER_PEER, BROKER_PEER + RELAYED, CONTROLLER)
 
 KAFKA_SETTINGS = """
 process.roles=broker,controller
 controller.listener.names=CONTROLLER
-inter.broker.listener.name=PLAINTEXT
-listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
+listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PEER:PLAINTEXT
 default.replication.factor=3
 min.insync.replicas=2
 offsets.topic.replication.factor=3
@@ -48,9 +50,12 @@ def settle() -> None:
 class Cluster(ABC):
     """What the rows need of either system."""
 
-    def __init__(self, folder: Path, port: int, listener: int) -> None:
+    def __init__(self, folder: Path, port: int, listener: int, peer_listener: int) -> None:
         self.folder, self.port = folder, port
         self.bootstrap = self.addresses(listener)
+        self.peer_listener = peer_listener
+        self.round_trip_ms = 0
+        self.relay: Process | None = None
         self.nodes: dict[int, Process] = {}
         self.topics: set[str] = set()
         self.open_files = 0
@@ -82,16 +87,44 @@ class Cluster(ABC):
     def data(self, node: int) -> Path:
         return self.folder / f"data-{node}"
 
+    def set_round_trip(self, milliseconds: int) -> None:
+        """Holds from the next turn on. Nodes that have started without a relay never use one."""
+        if milliseconds != self.round_trip_ms:
+            self.stop_relay()
+        self.round_trip_ms = milliseconds
+
+    def start_relay(self) -> None:
+        if self.round_trip_ms and not self.relay:
+            command = [tools.load_driver(), "relay", "-addr", self.addresses(self.peer_listener)]
+            command += ["-listen", self.addresses(self.peer_listener + RELAYED), f"-round-trip={self.round_trip_ms}ms"]
+            self.relay = spawn(command, subprocess.DEVNULL, None)
+
+    def stop_relay(self) -> None:
+        if self.relay:
+            kill([self.relay])
+        self.relay = None
+
+    def slow_syncs_marker(self, node: int) -> Path:
+        """While this file exists, a node at a distance syncs slowly."""
+        return self.folder / f"slow-syncs-{node}"
+
+    def launcher(self, node: int) -> Command:
+        if not self.round_trip_ms:
+            return []
+        return ["env", f"LD_PRELOAD={tools.slow_syncs_library()}", f"SLOW_SYNCS_WHILE={self.slow_syncs_marker(node)}"]
+
     def start_missing_nodes(self) -> None:
         for node in NODES:
             if node not in self.nodes or self.nodes[node].poll() is not None:
                 with (self.folder / f"{node}.log").open("a") as log:
-                    self.nodes[node] = spawn(self.command(node), log, subprocess.STDOUT, self.open_files)
+                    command = [*self.launcher(node), *self.command(node)]
+                    self.nodes[node] = spawn(command, log, subprocess.STDOUT, self.open_files)
         self.await_health()
 
     def stop(self) -> None:
         kill(list(self.nodes.values()))
         self.nodes.clear()
+        self.stop_relay()
 
     def restart(self) -> None:
         for process in self.nodes.values():
@@ -124,22 +157,27 @@ class Waymark(Cluster):
     """Starts anew for each turn."""
 
     def __init__(self, folder: Path, port: int, program: Path, settings: str = "") -> None:
-        super().__init__(folder, port, WAYMARK_KAFKA)
+        super().__init__(folder, port, WAYMARK_KAFKA, PEER)
         self.program, self.settings = program, settings
 
     def command(self, node: int) -> Command:
         return [self.program, "node", "--config", self.folder / f"{node}.toml"]
 
     def await_health(self) -> None:
-        run([self.program, "cluster", "health", "--wait", "60s", "--bootstrap", self.addresses(CLIENT)], PATIENCE)
+        run(self.operator("health", "--wait", "60s"), PATIENCE)
 
-    def listeners(self, node: int) -> str:
-        names = {"client": CLIENT, "peer": PEER, "kafka": WAYMARK_KAFKA}
+    def operator(self, *words: object) -> Command:
+        return [self.program, "cluster", *words, "--bootstrap", self.addresses(CLIENT)]
+
+    def listeners(self, node: int, peer: int = PEER) -> str:
+        names = {"client": CLIENT, "peer": peer, "kafka": WAYMARK_KAFKA}
         return "".join(f'{name} = "{self.address(listener, node)}"\n' for name, listener in names.items())
 
     def prepare(self) -> None:
         self.folder.mkdir()
-        listed = "".join(f"[[cluster.nodes]]\nid = {node}\n{self.listeners(node)}" for node in NODES)
+        self.start_relay()
+        peer = PEER + RELAYED if self.round_trip_ms else PEER
+        listed = "".join(f"[[cluster.nodes]]\nid = {node}\n{self.listeners(node, peer)}" for node in NODES)
         # Release 0.3.0 knows all of these settings.
         for node in NODES:
             (self.folder / f"{node}.toml").write_text(
@@ -164,7 +202,7 @@ class Kafka(Cluster):
     """Runs from its first turn to the end, with fsync or without, so that its compiler warms up only once."""
 
     def __init__(self, folder: Path, port: int) -> None:
-        super().__init__(folder, port, BROKER)
+        super().__init__(folder, port, BROKER, BROKER_PEER)
         self.syncs = False
 
     def command(self, node: int) -> Command:
@@ -174,11 +212,22 @@ class Kafka(Cluster):
         self.drive("create", topic="ready", parts=len(NODES))
 
     def prepare(self) -> None:
+        self.start_relay()
         if not self.nodes:
             self.format()
             self.start_missing_nodes()
             self.fresh_mb = self.largest_mb()
         self.drive("configure", set=f"log.flush.interval.messages={1 if self.syncs else 2**63 - 1}")
+
+    def listeners(self, node: int) -> str:
+        bound = advertised = f"PLAINTEXT://{self.address(BROKER, node)}"
+        if self.round_trip_ms:
+            bound += f",PEER://{self.address(BROKER_PEER, node)}"
+            advertised += f",PEER://{self.address(BROKER_PEER + RELAYED, node)}"
+        return (
+            f"listeners={bound},CONTROLLER://{self.address(CONTROLLER, node)}\nadvertised.listeners={advertised}\n"
+            f"inter.broker.listener.name={'PEER' if self.round_trip_ms else 'PLAINTEXT'}"
+        )
 
     def format(self) -> None:
         self.folder.mkdir()
@@ -188,8 +237,7 @@ class Kafka(Cluster):
             file = self.folder / f"{node}.properties"
             file.write_text(
                 f"node.id={node}\nlog.dirs={self.data(node)}\ncontroller.quorum.voters={voters}\n"
-                f"listeners=PLAINTEXT://{self.address(BROKER, node)},CONTROLLER://{self.address(CONTROLLER, node)}\n"
-                f"advertised.listeners=PLAINTEXT://{self.address(BROKER, node)}{KAFKA_SETTINGS}"
+                f"{self.listeners(node)}{KAFKA_SETTINGS}"
             )
             run([*tool, "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", file], PATIENCE)
 

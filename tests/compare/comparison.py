@@ -41,6 +41,8 @@ class Comparison:
 
     def run_stage(self, rows: list[Row]) -> None:
         systems = [name for name in self.clusters if name not in KAFKAS or rows[0].includes_kafka]
+        for system in systems:
+            self.clusters[system].set_round_trip(rows[0].round_trip_ms)
         if kafkas := [name for name in (KAFKA_DEFAULT, KAFKA_FSYNC) if name in systems]:
             self.warm_up(kafkas[0], [row for row in rows if row.steady])
         for index in range(self.rounds if systems else 0):

@@ -46,6 +46,18 @@ TITLES = {
     "memory-10000": "… … memory, MB",
     "restart": "`restart`, MB/s",
     "restart-p99": "… p99, ms",
+    "far-one-p50": "30 ms: `one`, p50, ms",
+    "far-fleet-p50": "30 ms: `fleet`, p50, ms",
+    "far-fleet-p99": "… p99, ms",
+    "far-rate-p50": "30 ms: `rate`, p50, ms",
+    "far-transactions": "30 ms: `txn`, transactions/s",
+    "far-commits": "30 ms: `commit`, commits/s",
+    "drain-wait": "2 ms: `drain`, longest wait, ms",
+    "drain-java-wait": "2 ms: `drain-java`, longest wait, ms",
+    "drain-librdkafka-wait": "2 ms: `drain-librdkafka`, longest wait, ms",
+    "slow-syncs-wait": "2 ms: `slow-syncs`, longest wait, ms",
+    "stopped-p99": "2 ms: `stopped`, p99 after 15 s, ms",
+    "stopped-note": "… rounds in which health has a note",
 }
 
 
@@ -103,6 +115,10 @@ def summary(values: list[float]) -> str:
     return f"{number(median(values))} ({number(min(values))}–{number(max(values))})"
 
 
+def tally(values: list[float]) -> str:
+    return f"{sum(values):.0f} of {len(values)}" if values else "–"
+
+
 def ratio(values: list[float], base: list[float]) -> str:
     return f"{median(values) / median(base):.2f}" if values and base and median(base) else "–"
 
@@ -118,6 +134,7 @@ def table(results: dict[str, Rounds]) -> Iterator[str]:
     yield "| " + " | ".join(["measure", *systems, *(f"{program} ÷ {base}" for program, base in pairs)]) + " |"
     yield "|---" * (1 + len(systems) + len(pairs)) + "|"
     for measure, rounds in shown.items():
-        medians = [summary(rounds.get(system, [])) for system in systems]
+        cell = tally if measure == "stopped-note" else summary
+        medians = [cell(rounds.get(system, [])) for system in systems]
         ratios = [ratio(rounds.get(program, []), rounds.get(base, [])) for program, base in pairs]
         yield "| " + " | ".join([TITLES[measure], *medians, *ratios]) + " |"

@@ -1,7 +1,7 @@
 """Defines the rows of the comparison: the load of each, and the measures that it yields."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from statistics import harmonic_mean, mean
 from uuid import uuid4
@@ -25,6 +25,10 @@ class Row:
     # The measures that must agree in two rounds before Kafka counts as warm. Without any, the row has no warm-up.
     steady: tuple[str, ...] = ()
     includes_kafka: bool = True
+    # Between the nodes. The rows of a stage agree in it.
+    round_trip_ms: int = 0
+    # What the row needs of tests/libraries/pins.txt, beside the load driver.
+    library: str | None = None
 
 
 def saturate(cluster: Cluster, secs: float, **options: object) -> Figures:
@@ -180,10 +184,10 @@ def restart(cluster: Cluster, secs: float) -> Figures:
 # A p99 varies too much to tell a warm Kafka, so loads at a set rate go by processor time.
 STAGES = (
     (
-        Row("perf-test", perf_test, ("perf-test",)),
+        Row("perf-test", perf_test, ("perf-test",), library="kafka-tools"),
         Row("max", throughput, ("throughput-12",)),
         Row("read", read, ("read",)),
-        Row("consumer-perf-test", consumer_perf_test, ("consumer-perf-test",)),
+        Row("consumer-perf-test", consumer_perf_test, ("consumer-perf-test",), library="kafka-tools"),
         Row("fleet", fleet, ("fleet-cores",)),
         Row("memory", memory),
     ),
@@ -198,12 +202,10 @@ STAGES = (
     (Row("restart", restart, includes_kafka=False),),
 )
 NAMES = [row.name for stage in STAGES for row in stage]
-# These run Kafka's tools.
-JAVA_ROWS = {"perf-test", "consumer-perf-test"}
 
 
-def select(names: list[str]) -> list[list[Row]]:
+def select(names: list[str], among: Sequence[Sequence[Row]] = STAGES) -> list[list[Row]]:
     """Returns the stages with these rows. `memory` brings along the rows before it."""
     chosen = set(names) | set(NAMES[: NAMES.index("memory")] if "memory" in names else [])
-    stages = ([row for row in stage if row.name in chosen] for stage in STAGES)
+    stages = ([row for row in stage if row.name in chosen] for stage in among)
     return [stage for stage in stages if stage]

@@ -40,6 +40,14 @@ def build_waymark() -> Path:
 
 
 @cache
+def slow_syncs_library() -> Path:
+    TARGET.mkdir(parents=True, exist_ok=True)
+    source = Path(__file__).resolve().with_name("slow_syncs.c")
+    build(["cc", "-Wall", "-Wextra", "-shared", "-fPIC", "-o", "slow_syncs.so", str(source), "-ldl"], TARGET)
+    return TARGET / "slow_syncs.so"
+
+
+@cache
 def load_driver() -> Path:
     folder = TARGET / "load-driver"
     program = folder / "load_driver"

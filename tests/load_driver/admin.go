@@ -25,6 +25,15 @@ func createOnly() figures {
 	return figures{}
 }
 
+func countLeaders() figures {
+	createTopic(*topic, *partitions)
+	counts := figures{}
+	for _, partition := range describeTopic(connect()).Partitions {
+		counts[fmt.Sprint(partition.Leader)]++
+	}
+	return counts
+}
+
 // createTopic returns once the leader of each partition answers. A setting is KEY=VALUE. The topic may exist.
 func createTopic(name string, count int, settings ...string) {
 	admin := connect()

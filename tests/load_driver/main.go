@@ -36,6 +36,9 @@ var (
 	retained   = flag.Int("retention-bytes", 128<<20, "mixed: what a partition keeps")
 	interval   = flag.Duration("every", 5*time.Second, "mixed: the time between two lines")
 	setting    = flag.String("set", "", "configure: the setting, as `KEY=VALUE`")
+	cue        = flag.Duration("cue", 0, "prints the line \"cue\" so long after the warm-up begins, to time a fault; rate then reports its longest wait")
+	listen     = flag.String("listen", "", "relay: the `addresses` that lead to those of -addr, with commas")
+	roundTrip  = flag.Duration("round-trip", 0, "relay: the delay of both directions together")
 	ctx        = context.Background()
 )
 
@@ -57,8 +60,10 @@ var modes = []struct {
 	{"gap", "kills a partition's leader after the warm-up; the longest time without an acknowledgement", measureFailover},
 	{"mixed", "writes, follows, compacts and runs transactions on new topics, checks all of it, and prints rates as it goes", runMixed},
 	{"create", "waits for three nodes, and creates the topic", createOnly},
+	{"leaders", "does as create, and counts the partitions that each node leads", countLeaders},
 	{"delete", "deletes the topic", deleteTopic},
 	{"configure", "changes a default of all of Kafka's brokers", configureBrokers},
+	{"relay", "forwards connections with a delay, until it is killed", relay},
 }
 
 func main() {

@@ -106,14 +106,23 @@ func produceAtRate() figures {
 	defer producer.Close()
 	start := time.Now()
 	w := openWindow(start)
+	// Includes a wait that outlasts the window. The client runs the callbacks one at a time.
+	var longest time.Duration
 	pace(start, w.end, *rate, func(index int, due time.Time) {
 		producer.Produce(ctx, recordOf(index), func(_ *kgo.Record, err error) {
 			must("writing a record", err)
 			now := time.Now()
 			w.count(now, now.Sub(due))
+			if now.After(w.begin) {
+				longest = max(longest, now.Sub(due))
+			}
 		})
 	})
 	must("writing the last records", producer.Flush(ctx))
+	// A fault may leave the window empty.
+	if *cue > 0 {
+		return figures{"longest_wait_ms": milliseconds(longest)}
+	}
 	return w.summary().withBytes()
 }
 

@@ -27,6 +27,9 @@ type window struct {
 func openWindow(start time.Time) *window {
 	begin := start.Add(*warmUp)
 	w := &window{begin: begin, end: begin.Add(countedTime()), spent: make(chan time.Duration, 1)}
+	if *cue > 0 {
+		time.AfterFunc(time.Until(start.Add(*cue)), func() { log.Print("cue") })
+	}
 	go func() {
 		time.Sleep(time.Until(w.begin))
 		before := processorTime()
