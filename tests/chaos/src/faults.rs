@@ -38,6 +38,8 @@ named_enum! {
         KillAll = "kill-all",
         /// SIGSTOP, and SIGCONT.
         Freeze = "freeze",
+        /// A node is stopped for nine tenths of the time, but never long enough to seem dead.
+        SlowNode = "slow-node",
         /// A node is isolated in both directions.
         Cut = "cut",
         /// A node's outgoing packets are dropped; incoming packets arrive.
@@ -85,6 +87,7 @@ named_enum! {
 pub(super) enum Undo {
     Dead(Vec<u32>),
     Frozen(u32),
+    MostlyFrozen(u32),
     Lost(Vec<(Endpoint, Endpoint)>),
     Slow(u32),
     Full(Vec<u32>),
@@ -133,6 +136,8 @@ impl ChaosFault {
             | Self::LostReferences => (100, 1_000),
             Self::Freeze | Self::Cut | Self::Mute | Self::CutLink => (300, 8_000),
             Self::SlowLink | Self::NoBucket => (2_000, 8_000),
+            // Some of these should be long enough for the node to give up its leaderships.
+            Self::SlowNode => (5_000, 15_000),
             Self::FullDisk => (3_000, 8_000),
             // The checks during these faults already make them last long enough.
             Self::FullMajority | Self::Transfer | Self::Drain | Self::Replace => (0, 1_000),
@@ -170,6 +175,7 @@ impl ChaosFault {
                 cluster.machine(node).freeze()?;
                 Ok(Undo::Frozen(node))
             }
+            Self::SlowNode => Ok(Undo::MostlyFrozen(node)),
             Self::Cut => lose(cluster, ways(cluster, node, true, true)),
             Self::Mute => lose(cluster, ways(cluster, node, true, false)),
             Self::CutLink => {
@@ -223,7 +229,7 @@ impl Undo {
     ) -> io::Result<()> {
         match self {
             Self::Dead(nodes) => nodes.iter().try_for_each(|node| cluster.start(*node)),
-            Self::Frozen(node) => cluster.machine(*node).thaw(),
+            Self::Frozen(node) | Self::MostlyFrozen(node) => cluster.machine(*node).thaw(),
             Self::Lost(ways) => {
                 ways.iter().try_for_each(|(from, to)| cluster.network()?.mend(*from, *to))
             }
@@ -244,6 +250,7 @@ impl fmt::Display for Undo {
         match self {
             Self::Dead(nodes) => write!(f, "nodes {nodes:?} killed"),
             Self::Frozen(node) => write!(f, "node {node} stands still"),
+            Self::MostlyFrozen(node) => write!(f, "node {node} stands still most of the time"),
             Self::Lost(ways) => write!(f, "lost: {ways:?}"),
             Self::Slow(node) => write!(f, "node {node} is sent everything late"),
             Self::Full(nodes) => write!(f, "the disks of nodes {nodes:?} are full"),

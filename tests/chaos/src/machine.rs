@@ -5,8 +5,10 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::{Instant, sleep};
 
 use super::namespaces::call;
 
@@ -14,6 +16,9 @@ use super::namespaces::call;
 const FILLER: &str = "filler";
 /// The write size while filling a disk.
 const CHUNK: usize = 1 << 20;
+/// A slow node stands still and runs in turn, for these times.
+const SLOW_NODE_STANDS: Duration = Duration::from_millis(450);
+const SLOW_NODE_RUNS: Duration = Duration::from_millis(50);
 
 /// A machine.
 #[derive(Debug)]
@@ -93,6 +98,21 @@ impl NodeHost {
     pub(super) fn thaw(&mut self) -> io::Result<()> {
         self.frozen = false;
         self.signal(Signal::CONT)
+    }
+
+    /// Lets the node run only in short bursts for this time, and leaves it frozen.
+    ///
+    /// # Errors
+    /// When there is no such process any more.
+    pub(super) async fn freeze_mostly(&mut self, time: Duration) -> io::Result<()> {
+        let begun = Instant::now();
+        while begun.elapsed() < time {
+            self.thaw()?;
+            sleep(SLOW_NODE_RUNS).await;
+            self.freeze()?;
+            sleep(SLOW_NODE_STANDS).await;
+        }
+        Ok(())
     }
 
     /// Returns the exit status if the node exited by itself.

@@ -210,7 +210,12 @@ async fn inject_faults(
         if let Undo::Planned(change) = &done {
             kafka.await_progress(&format!("while {change}")).await?;
         }
-        sleep(fault.lasts(random)).await;
+        let lasts = fault.lasts(random);
+        if let Undo::MostlyFrozen(node) = &done {
+            cluster.machine(*node).freeze_mostly(lasts).await?;
+        } else {
+            sleep(lasts).await;
+        }
         done.undo(cluster, kafka).await?;
         if fault.takes_a_copy() {
             wait_until_whole(cluster, PATIENCE).await?;
