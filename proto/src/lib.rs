@@ -19,6 +19,8 @@ pub mod rpc_status;
 pub mod schemas;
 pub mod secret;
 pub mod suggested_command;
+#[doc(hidden)]
+pub mod tcp;
 pub mod tls;
 pub mod transport;
 

@@ -22,6 +22,7 @@ use tower::Service;
 use crate::ids::NodeId;
 use crate::secret::Secret;
 use crate::suggested_command::SuggestedCommand;
+use crate::tcp;
 use crate::tls::CertificateId;
 
 /// HTTP/2 flow-control window of one stream, bytes.
@@ -259,7 +260,7 @@ pub trait Accept: Send + Sync + Debug + 'static {
     fn accept(&self, stream: BoxedIo) -> Connecting;
 }
 
-/// Dials over TCP.
+/// Dials over TCP. Tries a name's addresses in turn, and the last known ones while DNS is slow.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TcpDial;
 
@@ -267,7 +268,7 @@ impl Dial for TcpDial {
     fn connect(&self, address: &str) -> Connecting {
         let address = address.to_owned();
         Box::pin(async move {
-            let stream = tokio::net::TcpStream::connect(address).await?;
+            let stream = tcp::connect(&address).await?;
             stream.set_nodelay(true)?;
             let remote = stream.peer_addr().ok();
             Ok(BoxedIo::new(stream, remote))
@@ -324,7 +325,7 @@ impl Service<http::Uri> for Connector {
     }
 
     fn call(&mut self, _: http::Uri) -> Self::Future {
-        let connecting = self.dial.connect(&self.address);
+        let connecting = tcp::with_short_lookups(self.dial.connect(&self.address));
         // Time out here, because the error of the endpoint's own timeout does not show that no
         // connection was made.
         Box::pin(async move {

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep_until};
-use waymark_node_consensus::{NodeReport, PartitionStatus, PeerError, StatusRequest};
+use waymark_node_consensus::{NodeReport, Note, PartitionStatus, PeerError, StatusRequest};
 use waymark_node_state::majority;
 use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
+use waymark_proto::tcp::is_dns_failure;
 
 use crate::BrokerCore;
 
@@ -45,20 +46,39 @@ pub(crate) async fn ask_peers(core: &Arc<BrokerCore>) {
     }
 
     let started = Instant::now();
+    let mut unresolved = Vec::new();
     loop {
         let began = Instant::now();
-        core.ask_all_peers(&StatusRequest::default(), began + ANSWER_TIME).await;
+        let mut errors = core.peer_errors().await;
         core.learn_epochs(Instant::now() + ANSWER_TIME).await;
         let peers: Vec<NodeId> = core.peer_ids().collect();
         core.reported.lock().retain(|node, _| peers.contains(node));
         let answered =
             |node: &NodeId| core.reported.lock().get(node).map_or(started, |last| last.at);
         let unreached = peers.into_iter().filter(|node| answered(node).elapsed() > BROKEN_AFTER);
-        core.consensus.set_unreached(unreached.collect());
+        let unreached: Vec<NodeId> = unreached.collect();
+        errors.retain(|node, error| unreached.contains(node) && is_dns_failure(error.reason()));
+        note_unresolved(core, &errors, &unresolved);
+        unresolved = errors.into_keys().collect();
+        core.consensus.set_unreached(unreached);
         core.log_clock_skew();
         let pause = if core.knows_all_leaders() { ASK_AGAIN } else { ASK_SOON };
         sleep_until(began + pause).await;
     }
+}
+
+/// Gives health a note on each peer that DNS keeps out of reach, and logs those not yet `logged`.
+fn note_unresolved(core: &BrokerCore, errors: &BTreeMap<NodeId, PeerError>, logged: &[NodeId]) {
+    let mut notes = Vec::new();
+    for (node, error) in errors {
+        let why = error.reason();
+        if !logged.contains(node) {
+            tracing::warn!(%node, why, "the name of a peer does not resolve");
+        }
+        let message = format!("it cannot call node {node}: {why}");
+        notes.push(Note { subject: format!("DNS of node {}", core.node), message });
+    }
+    core.consensus.set_notes("dns", notes);
 }
 
 /// Republishes the metadata version whenever the metadata may have changed. Never returns.

@@ -57,7 +57,8 @@ impl PeerError {
     }
 
     /// Returns the cause without the node, whose id a caller of a seed does not know.
-    pub(crate) fn reason(&self) -> &str {
+    #[must_use]
+    pub fn reason(&self) -> &str {
         let (Self::Unreachable { reason, .. }
         | Self::Unanswered { reason, .. }
         | Self::Refused { reason, .. }) = self;
