@@ -188,7 +188,7 @@ def compose(program: Path, docker_compose: Path, _helm: Path) -> None:
         assert [it.name for it in (host.root / "etc").rglob("*.key")] == ["tls.key"], f"{name} has another key than its own"
         port = services[name]["ports"][-1]
         forward((port["host_ip"], int(port["published"])), (host.address, port["target"]))
-        inside.append((name, int(host.environment["WAYMARK_LISTEN_KAFKA"].split(":")[1])))
+        inside.append((name, int(host.environment["WAYMARK_LISTEN_KAFKA"].rsplit(":", 1)[1])))
         outside.append(("localhost", int(port["published"])))
     resolve(hosts, {})
     is_ready = lambda host: host.call(services[host.names[0]]["healthcheck"]["test"][1:]).returncode == 0

@@ -20,6 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
+use waymark_proto::tcp;
 use waymark_proto::tls::{TlsError, provider, read_key_pair};
 
 use crate::api::Site;
@@ -67,7 +68,7 @@ impl Console {
     /// # Errors
     /// If the address is taken, or credentials would cross a network without protection.
     pub fn start(mut options: ConsoleOptions) -> Result<Self, ConsoleError> {
-        let listener = TcpListener::bind(&options.address)?;
+        let listener = listen(&options.address)?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
         let is_local = address.ip().is_loopback();
@@ -109,6 +110,14 @@ impl Console {
     pub fn url(&self) -> &str {
         &self.url
     }
+}
+
+fn listen(address: &str) -> io::Result<TcpListener> {
+    const BACKLOG: i32 = 128;
+    let Ok(literal) = address.parse() else { return TcpListener::bind(address) };
+    let socket = tcp::bind(literal)?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
 }
 
 fn check_protection(options: &ConsoleOptions, is_local: bool) -> Result<(), ConsoleError> {
@@ -155,6 +164,7 @@ async fn serve(listener: tokio::net::TcpListener, https: Option<Rc<Https>>, rout
             sleep(ACCEPT_PAUSE).await;
             continue;
         };
+        let remote = tcp::unmapped(remote);
         let Ok(permit) = Arc::clone(&room).try_acquire_owned() else {
             let why = format!(
                 "This console has {MOST_CONNECTIONS} connections. Try again, or use another node's."

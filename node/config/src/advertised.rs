@@ -135,8 +135,8 @@ impl Config {
 #[must_use]
 pub fn reached_from_here(listens: &str) -> String {
     match listens.rsplit_once(':') {
-        Some(("0.0.0.0", port)) => format!("127.0.0.1:{port}"),
-        Some((_, port)) if is_every_address(listens) => format!("[::1]:{port}"),
+        // `[::]` takes IPv4 too, and a machine may lack `::1`.
+        Some((_, port)) if is_every_address(listens) => format!("127.0.0.1:{port}"),
         _ => listens.to_owned(),
     }
 }

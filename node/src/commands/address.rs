@@ -9,11 +9,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::stream::unfold;
-use socket2::SockRef;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::time::sleep;
 use waymark_node::node::Incoming;
+use waymark_proto::tcp;
 use waymark_proto::transport::{BoxedIo, Narrowing};
 
 use super::CommandFailure;
@@ -24,6 +25,11 @@ const BACKLOG: u32 = 1024;
 const PAUSE: Duration = Duration::from_millis(50);
 /// The receive buffer of a throttled client's socket, which is that of all of Kafka's sockets.
 const NARROW_BUFFER: usize = 100 << 10;
+/// Kafka's protocol has no pings, and a load balancer may forget a connection after an idle minute.
+const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
+    .with_time(Duration::from_secs(30))
+    .with_interval(Duration::from_secs(10))
+    .with_retries(6);
 
 enum SocketState {
     Bound(TcpSocket),
@@ -42,16 +48,14 @@ pub(super) async fn bind(setting: &str, address: &str) -> Result<Incoming, Comma
     };
     let resolved = lookup_host(address).await.map_err(refused)?.next();
     let resolved = resolved.ok_or_else(|| refused(io::ErrorKind::NotFound.into()))?;
-    let socket = socket(resolved).map_err(refused)?;
+    let socket = TcpSocket::from_std_stream(tcp::bind(resolved).map_err(refused)?.into());
     Ok(Box::pin(unfold(Some(SocketState::Bound(socket)), |socket| async { accept(socket?).await })))
 }
 
-fn socket(address: SocketAddr) -> io::Result<TcpSocket> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // A restarted node must not wait for the previous process's connections to time out.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    Ok(socket)
+/// A failure costs only latency, or an idle connection.
+fn set_options(stream: &TcpStream) {
+    let _ = stream.set_nodelay(true);
+    let _ = SockRef::from(stream).set_tcp_keepalive(&KEEPALIVE);
 }
 
 /// Accepts one connection and returns the socket for the next call, unless `listen` failed.
@@ -66,9 +70,8 @@ async fn accept(socket: SocketState) -> Option<(io::Result<BoxedIo>, Option<Sock
     loop {
         match listener.accept().await {
             Ok((stream, remote)) => {
-                // Send small responses immediately. A failure here only costs latency.
-                let _ = stream.set_nodelay(true);
-                let connection = AcceptedStream::boxed(stream, remote);
+                set_options(&stream);
+                let connection = AcceptedStream::boxed(stream, tcp::unmapped(remote));
                 return Some((Ok(connection), Some(SocketState::Open(listener))));
             }
             Err(error) => {
@@ -135,5 +138,36 @@ impl AsyncWrite for AcceptedStream {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_wildcard_takes_both_families_and_shows_each_caller_in_its_own() {
+        let has_ipv6 = TcpListener::bind("[::1]:0").await.is_ok();
+        let ipv6 = has_ipv6.then_some(IpAddr::from(Ipv6Addr::LOCALHOST));
+        for ip in ipv6.into_iter().chain([Ipv4Addr::LOCALHOST.into()]) {
+            let socket = tcp::bind("[::]:0".parse().unwrap()).unwrap();
+            let listener = TcpSocket::from_std_stream(socket.into()).listen(1).unwrap();
+            let port = listener.local_addr().unwrap().port();
+            let caller = TcpStream::connect((ip, port)).await.unwrap();
+            let (accepted, _) = accept(SocketState::Open(listener)).await.unwrap();
+            assert_eq!(accepted.unwrap().remote(), caller.local_addr().ok());
+        }
+    }
+
+    #[tokio::test]
+    async fn an_idle_connection_is_probed_within_a_minute() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        set_options(&stream);
+        let socket = SockRef::from(&stream);
+        assert!(socket.keepalive().unwrap());
+        assert!(socket.tcp_keepalive_time().unwrap() < Duration::from_secs(60));
     }
 }

@@ -38,7 +38,7 @@ WAYMARK_TLS_PEER: {{ .Values.tls.peer | default "optional" }}
 WAYMARK_TLS_METRICS: {{ .Values.tls.metrics | default "optional" }}
 WAYMARK_PROFILE: /etc/waymark/tls/profile.properties
 {{- $protocol := (.Values.kafka).tlsProtocol | default "SASL_SSL" }}
-{{- $listeners = append $listeners (printf `{ name = "tls", address = "0.0.0.0:9093", protocol = %q }` $protocol) }}
+{{- $listeners = append $listeners (printf `{ name = "tls", address = "[::]:9093", protocol = %q }` $protocol) }}
 {{- end }}
 {{- if not (include "waymark.kafkaPorts" . | fromYaml).kafka }}
 WAYMARK_LISTEN_KAFKA: "off"
@@ -48,7 +48,7 @@ WAYMARK_LISTEN_KAFKA: "off"
 {{- range $index, $address := . }}
 {{- $advertise = append $advertise (printf "%d = %q" (add1 $index) $address) }}
 {{- end }}
-{{- $form := `{ name = "external", address = "0.0.0.0:9094", protocol = %q, advertise = { %s } }` }}
+{{- $form := `{ name = "external", address = "[::]:9094", protocol = %q, advertise = { %s } }` }}
 {{- $listeners = append $listeners (printf $form ($.Values.kafka.external.protocol | default "SASL_SSL") (join ", " $advertise)) }}
 {{- end }}
 {{- with $listeners }}
@@ -61,10 +61,10 @@ WAYMARK_AUTH_MODE: {{ .Values.auth.mode }}
 WAYMARK_AUTH_SUPER_USERS: {{ toJson . }}
 {{- end }}
 {{- if (.Values.registry).enabled }}
-WAYMARK_REGISTRY_ADDRESS: 0.0.0.0:8081
+WAYMARK_REGISTRY_ADDRESS: "[::]:8081"
 {{- end }}
 {{- if (.Values.console).expose }}
-WAYMARK_CONSOLE_ADDRESS: 0.0.0.0:7301
+WAYMARK_CONSOLE_ADDRESS: "[::]:7301"
 WAYMARK_CONSOLE_HOSTS: {{ include "waymark.consoleHosts" . }}
 {{- end }}
 {{- with (.Values.console).trustedProxies }}
