@@ -24,8 +24,8 @@ use super::fetch_session::ConnectionSession;
 use super::frames::{ConnectionError, FrameReader, ReadFrame, STALLED};
 use super::response::{Frame, Response, encoded};
 use super::sasl::Sasl;
-use super::versions::{CallHeader, Opening, all, of_this_call, open};
-use super::{Answering, KafkaService, Unanswerable};
+use super::versions::{CallHeader, Opening, of_this_call, open};
+use super::{Answering, AnsweringNode, KafkaService, Unanswerable};
 
 /// Size of the read buffer, so that small requests arriving together take one read.
 const READ_AHEAD: usize = 8 << 10;
@@ -180,7 +180,8 @@ async fn answer(
         *from.software = software(frame, version);
         service.connection.denied_topics.note_software(from.software);
         service.connection.transactions.note_versions_answered(!from.software.is_empty());
-        return Ok(ready(Some(encoded(&all(), version)?.framed(correlation))));
+        let versions = AnsweringNode::of(&service.parts).versions_for(from.software);
+        return Ok(ready(Some(encoded(&versions, version)?.framed(correlation))));
     }
     service.stats.asked(key);
     let (session, next) = (from.session.clone(), from.requests.subscribe());

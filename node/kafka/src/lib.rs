@@ -11,6 +11,7 @@
 //! | `acls`, `credentials`, `client_quotas` | the calls of `kafka-acls` and `kafka-configs` |
 //! | `stats` | counters |
 //! | `versions` | the supported APIs and versions |
+//! | `identity` | which node answers at an address |
 //! | `response`, `piece_writer` | encoded responses, without copying records |
 //! | `error_codes` | the mapping from failures to Kafka's error codes |
 //! | `duplicates` | names that one request has twice |
@@ -73,6 +74,7 @@ mod group_admin;
 mod group_configs;
 mod group_order;
 mod groups;
+mod identity;
 mod issued_ids;
 mod join_group;
 mod listener;
@@ -130,6 +132,7 @@ use waymark_proto::transport::Accept;
 use self::connection_state::ConnectionState;
 use self::consumer_group_heartbeat::MemberView;
 use self::fetch_session::FetchSessions;
+pub use self::identity::AnsweringNode;
 use self::issued_ids::IssuedIds;
 pub use self::listener::KafkaListener;
 use self::metadata_cache::MetadataCache;

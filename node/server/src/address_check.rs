@@ -1,25 +1,30 @@
-//! Asks who answers at the address that this node gives to clients, as a client would. Sends no
-//! credential, and believes an answer only as far as leaderships and health go.
+//! Asks who answers at each address that this node gives to clients, as a client would. Sends no
+//! secret, and believes an answer only as far as leaderships and health go.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::join_all;
+use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio::time::{sleep, timeout};
-use waymark_node_config::{Config, TlsUse};
-use waymark_node_consensus::env::Env;
+use waymark_node_config::{Config, KafkaListenerSettings, TlsUse};
 use waymark_node_consensus::{Consensus, Note};
-use waymark_proto::ids::ClusterId;
+use waymark_node_kafka::AnsweringNode;
+use waymark_proto::ids::{ClusterId, NodeId};
 use waymark_proto::printable::printable;
+use waymark_proto::tcp::with_short_lookups;
 use waymark_proto::tls::{client_config, connect, provider};
 use waymark_proto::transport::{BoxedIo, Connecting, Dial, MAX_MESSAGE, Purpose, channel};
 use waymark_proto::v1::cluster_service_client::ClusterServiceClient;
 use waymark_proto::v1::{GetServerInfoRequest, GetServerInfoResponse};
+
+use super::tls::Tls;
 
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 /// A finding counts after so many attempts in a row: a name may point to its old machine at first.
@@ -36,27 +41,56 @@ enum Answerer {
     Nobody(String),
 }
 
-/// The check of one node's address.
+/// The check of one node's addresses.
 #[derive(Debug)]
 pub(super) struct AddressCheck {
-    node: u32,
-    address: String,
     interval: Duration,
+    addresses: Vec<CheckedAddress>,
+}
+
+#[derive(Debug)]
+struct CheckedAddress {
+    node: NodeId,
+    address: String,
+    /// The listener's name; `None` for gRPC.
+    kafka_listener: Option<String>,
     dial: Arc<dyn Dial>,
+    reported: Mutex<Answerer>,
 }
 
 impl AddressCheck {
-    /// Returns the check, unless it is off or the node listens at exactly that address. The
-    /// dialler of `env` must not have the TLS of peers yet.
-    pub(super) fn of(config: &Config, env: &Env) -> Option<Self> {
-        let (address, interval) = (config.advertised()?.client, config.advertise.check_interval);
-        let plain = Arc::clone(&env.dial);
-        let dial: Arc<dyn Dial> = match config.tls.in_effect(config.tls.client) {
-            TlsUse::Off => plain,
-            _ => Arc::new(UnverifiedTls(plain)),
+    /// Returns the check, unless it is off or the node listens at exactly what it advertises.
+    /// `plain` must not have the TLS of peers.
+    pub(super) fn of(
+        config: &Config,
+        plain: &Arc<dyn Dial>,
+        tls: Option<&Arc<Tls>>,
+    ) -> Option<Self> {
+        let checked = |address, kafka_listener: Option<String>, has_tls, identity| {
+            let mut dial = Arc::clone(plain);
+            if has_tls {
+                let is_kafka = kafka_listener.is_some();
+                dial = Arc::new(UnverifiedTls { plain: dial, is_kafka, identity });
+            }
+            let reported = Mutex::new(Answerer::ThisNode);
+            CheckedAddress { node: NodeId(config.node.id), address, kafka_listener, dial, reported }
         };
-        let is_needed = !interval.is_zero() && address != config.listen.client;
-        is_needed.then_some(Self { node: config.node.id, address, interval, dial })
+        let of_kafka = |mut listener: KafkaListenerSettings| {
+            let address = listener.advertise.remove(&config.node.id)?;
+            // Health has a note on a malformed address already.
+            let is_needed = address != listener.address && !address.contains(['/', ',']);
+            let needs_certificate = !listener.protocol.has_sasl() && !config.tls.allow_anonymous;
+            let identity = tls.filter(|_| needs_certificate).cloned();
+            let has_tls = listener.protocol.has_tls();
+            is_needed.then(|| checked(address, Some(listener.name), has_tls, identity))
+        };
+        let has_tls = config.tls.in_effect(config.tls.client) != TlsUse::Off;
+        let client = config.advertised()?.client;
+        let client = (client != config.listen.client).then(|| checked(client, None, has_tls, None));
+        let kafka = config.all_kafka_listeners().into_iter().filter_map(of_kafka);
+        let addresses: Vec<_> = client.into_iter().chain(kafka).collect();
+        let interval = config.advertise.check_interval;
+        (!interval.is_zero() && !addresses.is_empty()).then_some(Self { interval, addresses })
     }
 
     /// Repeats the check, and reports its findings, for as long as the future is polled.
@@ -64,37 +98,69 @@ impl AddressCheck {
         let mut known = consensus.cluster_id();
         let cluster = known.wait_for(Option::is_some).await.ok().and_then(|cluster| *cluster);
         let Some(cluster) = cluster else { return };
-        let (mut failures, mut reported) = (0, Answerer::ThisNode);
+        join_all(self.addresses.iter().map(|it| self.watch(it, cluster, &consensus))).await;
+    }
+
+    async fn watch(&self, checked: &CheckedAddress, cluster: ClusterId, consensus: &Consensus) {
+        let mut failures = 0;
         loop {
-            let answerer = self.answerer(cluster).await;
+            let answerer = checked.answerer(cluster).await;
             failures = if answerer == Answerer::ThisNode { 0 } else { ATTEMPTS.min(failures + 1) };
             if (1..ATTEMPTS).contains(&failures) {
                 sleep(ATTEMPT_PAUSE).await;
                 continue;
             }
-            if answerer != reported {
-                self.report(&consensus, &answerer);
-                reported = answerer;
+            if answerer != *checked.reported.lock() {
+                checked.record(answerer);
+                self.report(consensus);
             }
             sleep(self.interval).await;
         }
     }
 
-    async fn answerer(&self, cluster: ClusterId) -> Answerer {
-        let info = match timeout(ANSWER_TIME, self.server_info()).await {
-            Ok(Ok(info)) => info,
+    /// The first address at which another node answers is the problem. Other findings are notes.
+    fn report(&self, consensus: &Consensus) {
+        let mut problem = None;
+        let mut notes = Vec::new();
+        for checked in &self.addresses {
+            let is_other = matches!(*checked.reported.lock(), Answerer::OtherNode(_));
+            if is_other && problem.is_none() {
+                problem = checked.finding();
+            } else {
+                notes.extend(checked.finding());
+            }
+        }
+        consensus.set_misaddressed(problem);
+        consensus.set_notes("client address", notes);
+    }
+}
+
+impl CheckedAddress {
+    async fn answerer(&self, own: ClusterId) -> Answerer {
+        let AnsweringNode { node, cluster } = match timeout(ANSWER_TIME, self.ask()).await {
+            Ok(Ok(answer)) => answer,
             Ok(Err(reason)) => return Answerer::Nobody(printable(reason)),
             Err(_) => return Answerer::Nobody(format!("no answer within {ANSWER_TIME:?}")),
         };
-        let node = info.node_id;
-        match ClusterId::from_slice(&info.cluster_id) {
-            Ok(other) if other != cluster => {
+        match cluster {
+            Some(other) if other != own => {
                 Answerer::OtherNode(format!("node {node} of cluster {other}"))
             }
-            Ok(_) if u32::try_from(node) == Ok(self.node) => Answerer::ThisNode,
-            Ok(_) => Answerer::OtherNode(format!("node {node}")),
-            Err(_) => Answerer::OtherNode(format!("a node {node} without a cluster")),
+            Some(_) if node == self.node => Answerer::ThisNode,
+            Some(_) => Answerer::OtherNode(format!("node {node}")),
+            None => Answerer::OtherNode(format!("a node {node} without a cluster")),
         }
+    }
+
+    async fn ask(&self) -> Result<AnsweringNode, String> {
+        if self.kafka_listener.is_some() {
+            let connecting = with_short_lookups(self.dial.connect(&self.address));
+            let asking = async { AnsweringNode::ask(connecting.await?).await };
+            return asking.await.map_err(|error| error.to_string());
+        }
+        let info = self.server_info().await?;
+        let node = NodeId(info.node_id.cast_unsigned());
+        Ok(AnsweringNode { node, cluster: ClusterId::from_slice(&info.cluster_id).ok() })
     }
 
     /// Opens a new connection each time, because the address may lead elsewhere by now.
@@ -109,40 +175,61 @@ impl AddressCheck {
         }
     }
 
-    fn report(&self, consensus: &Consensus, answerer: &Answerer) {
-        const CURE: &str = "advertise.client, or the node's entry in cluster.nodes, and restart it";
-        let Self { node, address, .. } = self;
-        let note = |message| Note { subject: format!("client address of node {node}"), message };
-        let (mut problem, mut notes) = (None, Vec::new());
-        match answerer {
+    fn record(&self, answerer: Answerer) {
+        let address = &self.address;
+        match &answerer {
             Answerer::ThisNode => tracing::info!(address, "this node answers at its address again"),
             Answerer::OtherNode(other) => {
                 tracing::warn!(address, other, "another node answers at this node's address");
-                problem = Some(note(format!(
-                    "{other} answers at {address}, so node {node} leads only what no other replica can lead. Correct {CURE}"
-                )));
             }
-            Answerer::Nobody(reason) => notes.push(note(format!(
-                "the node finds no node at {address} ({reason}). If clients find none either, correct {CURE}"
-            ))),
+            Answerer::Nobody(_) => {}
         }
-        consensus.set_misaddressed(problem);
-        consensus.set_notes("client address", notes);
+        *self.reported.lock() = answerer;
+    }
+
+    fn finding(&self) -> Option<Note> {
+        const LISTED: &str = "or the node's entry in cluster.nodes";
+        let Self { node, address, .. } = self;
+        let (kind, setting) = match self.kafka_listener.as_deref() {
+            None => ("client", format!("advertise.client, {LISTED}")),
+            Some("default") => ("Kafka", format!("advertise.kafka, {LISTED}")),
+            Some(name) => ("Kafka", format!("advertise of the Kafka listener {name:?}")),
+        };
+        let cure = format!("{setting}, and restart it; or correct what forwards that port");
+        let message = match &*self.reported.lock() {
+            Answerer::ThisNode => return None,
+            Answerer::OtherNode(other) => format!(
+                "{other} answers at {address}, so node {node} leads only what no other replica can lead. Correct {cure}"
+            ),
+            Answerer::Nobody(reason) => format!(
+                "the node finds no node at {address} ({reason}). If clients find none either, correct {cure}"
+            ),
+        };
+        Some(Note { subject: format!("{kind} address of node {node}"), message })
     }
 }
 
 /// Dials with TLS, and takes any certificate: a node need not know the CA of its certificate for
 /// clients, and the node that answers may be of another cluster.
 #[derive(Debug)]
-struct UnverifiedTls(Arc<dyn Dial>);
+struct UnverifiedTls {
+    plain: Arc<dyn Dial>,
+    is_kafka: bool,
+    /// For a listener that demands a certificate. The other end cannot use the proof elsewhere.
+    identity: Option<Arc<Tls>>,
+}
 
 impl Dial for UnverifiedTls {
     fn connect(&self, address: &str) -> Connecting {
-        let mut config = client_config(RootCertStore::empty(), None);
+        let key = self.identity.as_ref().map(|tls| tls.own_key());
+        let mut config = client_config(RootCertStore::empty(), key);
+        if self.is_kafka {
+            config.alpn_protocols.clear();
+        }
         let verifier = AnyCertificate(provider().signature_verification_algorithms);
         config.dangerous().set_certificate_verifier(Arc::new(verifier));
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
-        let plain = self.0.connect(address);
+        let plain = self.plain.connect(address);
         let secured = async move {
             let stream = connect(Arc::new(config), &host, plain.await?).await?;
             io::Result::Ok(BoxedIo::new(stream, None))

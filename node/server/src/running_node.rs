@@ -82,8 +82,8 @@ impl RunningNode {
     ) -> Result<Self, NodeError> {
         let (node, nodes) = (NodeId(config.node.id), options::nodes(config));
         let without_peer_tls = env.clone();
-        let address_check = AddressCheck::of(config, &env);
         let tls = Tls::open(config, &mut env).await?;
+        let address_check = AddressCheck::of(config, &without_peer_tls.dial, tls.as_ref());
         let (journal, store) = open_storage(config, &env, &nodes).await?;
         let storage = (journal.clone(), store.clone());
         let (consensus, broker) = start_broker(features, config, &env, nodes, storage).await?;

@@ -185,3 +185,23 @@ async fn no_log_level_hides_the_reason_of_an_exit() {
     let line: serde_json::Value = serde_json::from_str(&start("json").refusal().await).unwrap();
     assert!(line["error"].as_str().unwrap().starts_with("advertise.client"), "{line}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exchanged_kafka_addresses_are_a_problem_of_both_nodes() {
+    let site = Site::new();
+    let [first, second, third] = free_ports::<3>().map(|port| format!("127.0.0.1:{port}"));
+    // Node 3 has its own address in another spelling, so that it asks too.
+    let alias = third.replace("127.0.0.1", "localhost");
+    let nodes = [(1, &first), (2, &second), (3, &third)].map(|(node, address)| {
+        let listeners = format!(
+            "[{{ name = 'outside', address = '{address}', protocol = 'PLAINTEXT', \
+             advertise = {{ 1 = '{second}', 2 = '{first}', 3 = '{alias}' }} }}]"
+        );
+        site.start(node, &site.list_of_three(), &[("WAYMARK_LISTEN_KAFKA_LISTENERS", &listeners)])
+    });
+    for (node, other, at) in [(1, 2, second), (2, 1, first)] {
+        let problem = format!("\nKafka address of node {node}: node {other} answers at {at}");
+        let said = nodes[2].answers("cluster health", 4, &problem).await;
+        assert!(said.contains("\"outside\"") && !said.contains("address of node 3"), "{said}");
+    }
+}

@@ -27,6 +27,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rustls::sign::CertifiedKey;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use waymark_node_config::{CertificateName, Config, TlsSection, TlsUse};
@@ -122,6 +123,11 @@ impl Tls {
         };
         let acceptor = Acceptor { tls: Arc::clone(self), port, directory: directory.clone() };
         (setting != TlsUse::Off).then(|| Arc::new(acceptor) as _)
+    }
+
+    /// Returns the certificate and the key that the node has now.
+    pub(crate) fn own_key(&self) -> Arc<CertifiedKey> {
+        Arc::clone(&self.sets.borrow().own.key)
     }
 
     /// Takes new files and renews the node's notes, for as long as the future is polled.
