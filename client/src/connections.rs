@@ -81,8 +81,8 @@ pub(crate) struct NodeLink {
     pub(crate) channel: Channel,
     headers: MetadataMap,
     is_misdirected: Arc<AtomicBool>,
-    /// Records failures to connect. `None` for unary calls, which any other node can serve.
-    unreachable: Option<Arc<Unreachable>>,
+    carries: Carries,
+    unreachable: Arc<Unreachable>,
 }
 
 impl Connections {
@@ -127,9 +127,16 @@ impl Connections {
                 dialled
             }
         };
-        let unreachable = (carries != Carries::Calls).then(|| Arc::clone(&self.unreachable));
+        let unreachable = Arc::clone(&self.unreachable);
         let headers = self.headers();
-        Ok(NodeLink { address: Arc::clone(address), channel, headers, is_misdirected, unreachable })
+        Ok(NodeLink {
+            address: Arc::clone(address),
+            channel,
+            headers,
+            is_misdirected,
+            carries,
+            unreachable,
+        })
     }
 
     /// Evicts an unresponsive channel, which may stay half-open until it is pinged. The next link
@@ -192,8 +199,14 @@ impl NodeLink {
     /// Returns the response message, or an error if the call failed as a whole.
     pub(crate) fn answer<A: CallAnswer>(&self, answer: Result<Response<A>, Status>) -> Result<A> {
         let answer = answer.map_err(|status| self.failure(&status))?.into_inner();
+        self.note_answer();
         server_error::check(answer.failure())?;
         Ok(answer)
+    }
+
+    /// Records that a node has answered, so that a later failure is not blamed on its address.
+    pub(crate) fn note_answer(&self) {
+        self.unreachable.record_answer(&self.address);
     }
 
     /// Returns the error that explains why a stream ended.
@@ -244,8 +257,9 @@ impl NodeLink {
     }
 
     fn transport_error(&self, message: String, sent: bool) -> Error {
-        if let Some(unreachable) = self.unreachable.as_ref().filter(|_| !sent) {
-            unreachable.record_failure(&self.address, &message, Instant::now());
+        // Any other node can serve a unary call.
+        if !sent && self.carries != Carries::Calls {
+            self.unreachable.record_failure(&self.address, &message, Instant::now());
         }
         Error::Transport { address: Arc::clone(&self.address), message: message.into(), sent }
     }

@@ -1,7 +1,7 @@
 //! Tracks addresses that refused or ignored all recent connection attempts, for as long as the
 //! client keeps trying them. Never connects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -18,6 +18,23 @@ pub(crate) struct Dead {
     pub(crate) address: Arc<str>,
     /// The error of the last attempt.
     pub(crate) error: String,
+    has_answered: bool,
+}
+
+impl Dead {
+    /// Describes the failure. Advises another address only if this one has never worked.
+    pub(crate) fn sentence(&self, advertiser: &str) -> String {
+        let Self { address, error, .. } = self;
+        if self.has_answered {
+            return format!(
+                "the node at {address} has stopped answering: {error}. The client keeps trying; if this lasts, see waymark cluster health"
+            );
+        }
+        format!(
+            "{advertiser} advertises a node at {address}, which cannot be reached: {error}. If that node runs, change its client address in \
+             [[cluster.nodes]] to one that clients can reach"
+        )
+    }
 }
 
 #[derive(Debug)]
@@ -29,13 +46,22 @@ struct Attempts {
 
 /// Recent connection failures, by address.
 #[derive(Debug, Default)]
-pub(crate) struct Unreachable(Mutex<BTreeMap<Arc<str>, Attempts>>);
+pub(crate) struct Unreachable {
+    failures: Mutex<BTreeMap<Arc<str>, Attempts>>,
+    /// Bounded by the nodes of the cluster and the bootstrap list.
+    answered: Mutex<BTreeSet<Arc<str>>>,
+}
 
 impl Unreachable {
     fn recent(&self, now: Instant) -> MutexGuard<'_, BTreeMap<Arc<str>, Attempts>> {
-        let mut all = self.0.lock();
+        let mut all = self.failures.lock();
         all.retain(|_, attempts| now.saturating_duration_since(attempts.last) < RECENT);
         all
+    }
+
+    /// Records that a node has answered at the address.
+    pub(crate) fn record_answer(&self, address: &Arc<str>) {
+        self.answered.lock().insert(Arc::clone(address));
     }
 
     /// Records a failed connection attempt.
@@ -54,6 +80,7 @@ impl Unreachable {
         let dead = |(address, attempts): (&Arc<str>, &Attempts)| Dead {
             address: Arc::clone(address),
             error: attempts.error.clone(),
+            has_answered: self.answered.lock().contains(address),
         };
         lasting.map(dead).collect()
     }
@@ -73,7 +100,23 @@ mod tests {
             unreachable.record_failure(&"a:1".into(), "refused", start + SECOND * second);
         }
         let dead = unreachable.lasting(start + SECOND * 3);
-        assert_eq!(dead, [Dead { address: "a:1".into(), error: "refused".to_owned() }]);
+        assert_eq!(
+            dead,
+            [Dead { address: "a:1".into(), error: "refused".to_owned(), has_answered: false }]
+        );
+    }
+
+    #[tokio::test]
+    async fn only_an_address_that_has_never_answered_is_blamed() {
+        let unreachable = Unreachable::default();
+        let start = Instant::now();
+        unreachable.record_answer(&"a:1".into());
+        for address in ["a:1", "b:1"] {
+            unreachable.record_failure(&address.into(), "refused", start);
+        }
+        let dead = unreachable.lasting(start + LASTING);
+        assert!(dead[0].sentence("c:1").starts_with("the node at a:1 has stopped answering"));
+        assert!(dead[1].sentence("c:1").contains("change its client address"));
     }
 
     #[tokio::test]

@@ -23,7 +23,6 @@ use crate::metadata::{Metadata, TopicView};
 use crate::retry::Repeat;
 use crate::rpc::{self, NodeLimits};
 use crate::server_error::from_failure;
-use crate::unreachable::Dead;
 
 /// A handle to a cluster. Cheap to clone; all clones share connections and metadata.
 ///
@@ -110,20 +109,13 @@ impl Client {
     }
 
     /// Returns a message for each address that is needed to send or receive records and has been
-    /// unreachable for seconds. Each message names the node that advertised the address. Empty in a
-    /// healthy cluster and during leader changes.
+    /// unreachable for seconds. If the address has never answered, the message names the node that
+    /// advertised it. Empty in a healthy cluster and during leader changes.
     #[must_use]
     pub fn unreachable_addresses(&self) -> Vec<String> {
         let all = self.shared.connections.unreachable().lasting(Instant::now());
         let answered_by = self.shared.metadata.answered_by();
-        let sentence = |dead: Dead| {
-            format!(
-                "{answered_by} advertises a node at {}, which cannot be reached: {}. If that node runs, change its client address in \
-                 [[cluster.nodes]] to one that clients can reach",
-                dead.address, dead.error
-            )
-        };
-        all.into_iter().map(sentence).collect()
+        all.iter().map(|dead| dead.sentence(&answered_by)).collect()
     }
 
     pub(crate) fn limits(&self) -> NodeLimits {

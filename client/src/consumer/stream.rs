@@ -141,6 +141,7 @@ async fn read(
     let mut client = FetchServiceClient::new(link.channel.clone())
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE);
     let mut frames = client.fetch_stream(link.stream(controls)).await?.into_inner();
+    link.note_answer();
     while let Some(frame) = frames.message().await? {
         if events.send(DriverEvent::Frame { stream, frame }).await.is_err() {
             break;

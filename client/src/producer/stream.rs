@@ -83,6 +83,7 @@ async fn read(
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
         .max_encoding_message_size(waymark_proto::transport::MAX_MESSAGE);
     let mut answers = client.produce_stream(link.stream(outgoing)).await?.into_inner();
+    link.note_answer();
     while let Some(answer) = answers.message().await? {
         if events.send(SenderEvent::Answer { stream, answer }).await.is_err() {
             break;

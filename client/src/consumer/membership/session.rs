@@ -138,6 +138,7 @@ async fn read(
     let mut client = GroupServiceClient::new(link.channel.clone())
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE);
     let mut updates = client.session(link.stream(messages)).await?.into_inner();
+    link.note_answer();
     while let Some(update) = updates.message().await? {
         if events.send((number, CoordinatorEvent::Update(Box::new(update)))).await.is_err() {
             break;
