@@ -46,7 +46,7 @@ impl BrokerCore {
         held: &mut Option<Instant>,
     ) -> Result<Shard, Failure> {
         loop {
-            let replica = self.serving(shard).inspect_err(|_| *held = None)?;
+            let replica = self.serving_after_move(shard).await.inspect_err(|_| *held = None)?;
             let no_room = match self.consensus.records_gate(&replica) {
                 WriteAdmission::Open => {
                     *held = None;

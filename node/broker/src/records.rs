@@ -25,7 +25,7 @@ use super::logs::{
 };
 use super::mirror::is_mirror;
 use super::refusal::{failure, not_open, out_of_range, unfollowed, unproposed, unread};
-use super::sequence_starts::PossibleStart;
+use super::sequence_starts::{PossibleStart, invite_retry_after_move};
 use super::stats::FetchWait;
 use super::tenants::{RetryProbe, Writer};
 use super::{Broker, batch_validation};
@@ -110,7 +110,7 @@ impl Broker {
 
     /// See [`RecordLogs::append`].
     pub(crate) fn append_as(&self, batch: Append, writer: Writer) -> Result<Appending, Failure> {
-        let (at, deadline) = (batch.at, batch.deadline);
+        let Append { at, deadline, sequence_rule, .. } = batch;
         let early = mutants::planted!("ack-before-commit").then(|| BatchHeader::read(&batch.batch));
         let accepted = match self.accept(batch, writer) {
             Err(_) if !self.core.knows(at) => return Ok(self.refused_later(at, deadline)),
@@ -155,6 +155,7 @@ impl Broker {
                 if let Some(start) = start {
                     start.invite_retry(&shard, &mut failure);
                 }
+                invite_retry_after_move(&shard, sequence_rule, &mut failure);
                 core.stats.not_produced(&failure);
                 failure
             })
@@ -293,6 +294,11 @@ impl RecordLogs for Broker {
 
     async fn until_room(&self, bytes: usize) {
         self.core.until_room(bytes).await;
+    }
+
+    async fn until_moved(&self, at: TopicPartition) -> bool {
+        let Ok(shard) = self.core.shard_of(at) else { return false };
+        self.core.until_moved(shard).await
     }
 
     async fn freshen(&self, at: TopicPartition, asked: &Freshness) -> Result<(), Failure> {

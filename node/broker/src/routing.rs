@@ -87,6 +87,21 @@ impl BrokerCore {
         }
     }
 
+    /// Waits for the end of a planned move of a shard's leadership, and returns whether there was
+    /// one. A client whose refusal names no leader may wait seconds before it looks one up.
+    pub(super) async fn until_moved(&self, shard: ShardId) -> bool {
+        let Some(replica) = self.consensus.shard(shard) else { return false };
+        replica.until_moved().await
+    }
+
+    /// Like [`BrokerCore::serving`], but refuses only after the end of a planned move.
+    pub(super) async fn serving_after_move(&self, shard: ShardId) -> Result<Shard, Failure> {
+        match self.serving(shard) {
+            Err(_) if self.until_moved(shard).await => self.serving(shard),
+            known => known,
+        }
+    }
+
     /// Returns the local replica, unless it is a learner, whose state may be far behind (S30).
     pub(super) fn voting_replica(&self, shard: ShardId) -> Option<Shard> {
         let replica = self.consensus.shard(shard)?;
@@ -124,12 +139,10 @@ impl BrokerCore {
     }
 
     /// Like [`BrokerCore::serving_partition`], but reports a missing partition only after a read
-    /// barrier, because the local catalog may be lagging.
+    /// barrier, because the local catalog may be lagging. Waits for the end of a planned move.
     pub(super) async fn serving_known(&self, at: TopicPartition) -> Result<Shard, Failure> {
-        match self.serving_partition(at) {
-            Err(_) if !self.knows(at) => Err(self.missing(at).await),
-            known => known,
-        }
+        let shard = self.known_shard_of(at).await?;
+        self.serving_after_move(shard).await.map_err(|failure| self.with_epoch(shard, at, failure))
     }
 
     /// Like [`BrokerCore::shard_of`], but reports a missing partition after a read barrier.

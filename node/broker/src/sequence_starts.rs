@@ -3,6 +3,7 @@
 //! its way, and the partition whether it can have forgotten the producer: both must agree.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
@@ -10,6 +11,29 @@ use waymark_node_state::command::ProduceItem;
 use waymark_node_state::{ProducerStatus, SequenceRule};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
+
+/// An idle client learns of a move only from its next refusal, or when its metadata expires.
+const MOVE_UNNOTICED: Duration = Duration::from_secs(600);
+/// How long after a move even a retry may be ahead of a batch that the old leader has refused.
+const MOVE_UNSETTLED: Duration = Duration::from_secs(10);
+
+fn is_gap(failure: &Failure) -> bool {
+    matches!(failure.code, FailureCode::UnknownProducer | FailureCode::OutOfOrderSequence)
+}
+
+/// Tells the listener, by a delay for the retry, if a planned move may have caused a gap.
+/// librdkafka can send a batch to the new leader before it has taken back the one that the old
+/// leader refused. A retry restores the order, whereas a sequence error fails its transaction.
+pub(super) fn invite_retry_after_move(shard: &Shard, rule: SequenceRule, failure: &mut Failure) {
+    let time = match rule {
+        SequenceRule::Strict => return,
+        SequenceRule::Resume => MOVE_UNNOTICED,
+        SequenceRule::ResumeOrStart => MOVE_UNSETTLED,
+    };
+    if is_gap(failure) && shard.has_moved_within(time) {
+        failure.retry_after_ms = 1;
+    }
+}
 
 /// A batch whose producer may rightly be above sequence 0, though the partition does not know it.
 #[derive(Debug, Clone, Copy)]
@@ -47,9 +71,7 @@ impl PossibleStart {
     /// Tells the listener, by a delay for the retry, if the batch was refused only because nobody
     /// could vouch that it is its producer's oldest.
     pub(super) fn invite_retry(self, shard: &Shard, failure: &mut Failure) {
-        let is_gap =
-            matches!(failure.code, FailureCode::UnknownProducer | FailureCode::OutOfOrderSequence);
-        if is_gap && self.is_forgotten(shard) {
+        if is_gap(failure) && self.is_forgotten(shard) {
             failure.retry_after_ms = 1;
         }
     }

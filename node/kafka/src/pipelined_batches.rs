@@ -166,7 +166,8 @@ impl BatchLink {
     }
 
     /// The code that the client gets for a batch whose own outcome is `code`. `may_start_later`
-    /// says that a gap would not count if the batch were known to be its producer's oldest.
+    /// says that a gap would not count if the batch were known to be its producer's oldest, or
+    /// that a planned move may have caused it.
     pub(super) async fn resolve(self, code: i16, may_start_later: bool) -> i16 {
         let failed = match code {
             NONE => None,

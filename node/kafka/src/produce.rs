@@ -249,13 +249,22 @@ impl KafkaService {
         self.append_when_room(append).await.map_err(|failure| failed(index, &failure, version))
     }
 
-    /// Waits for room until the deadline. The connection reads no request meanwhile, so no later
-    /// batch overtakes this one.
+    /// Waits for room until the deadline, and for the end of one planned move of the leadership.
+    /// The connection reads no request meanwhile, so no later batch overtakes this one.
     async fn append_when_room(&self, append: Append) -> Result<Appending, Failure> {
         let logs = self.logs();
+        let mut has_moved = false;
         loop {
             let overloaded = match logs.append(append.clone()) {
                 Err(failure) if failure.code == FailureCode::Overloaded => failure,
+                Err(failure) if failure.code == FailureCode::NoLeader && !has_moved => {
+                    has_moved =
+                        timeout_at(append.deadline, logs.until_moved(append.at)).await == Ok(true);
+                    if has_moved {
+                        continue;
+                    }
+                    return Err(failure);
+                }
                 other => return other,
             };
             let again = append.deadline.min(Instant::now() + LEADERSHIP_CHECK);

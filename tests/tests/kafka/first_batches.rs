@@ -113,6 +113,10 @@ fn a_later_transaction_begins_at_zero_in_a_partition_that_is_new_to_its_producer
         let producer = OlderProtocolProducer::start(&mut client, "younger-than-its-topics").await;
         producer.commit_one(&mut client, "written-first").await;
         producer.add(&mut client, "written-later").await;
+        // Another test may have moved the leader, after which a gap is first retried.
+        while producer.send(&mut client, "written-later", 1).await.0 == NOT_LEADER {
+            sleep(Duration::from_secs(1)).await;
+        }
         for (sequence, outcome) in
             [(1, (OUT_OF_ORDER, -1)), (1, (OUT_OF_ORDER, -1)), (0, (0, 0)), (1, (0, 1))]
         {

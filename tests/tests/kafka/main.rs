@@ -17,6 +17,7 @@ mod metadata;
 mod offset_commits;
 mod offsets;
 mod own_cluster;
+mod planned_moves;
 mod produce;
 mod reassignments;
 mod requester;

@@ -46,6 +46,10 @@ impl RecordLogs for Guard {
         self.parts().logs.until_room(bytes).await;
     }
 
+    async fn until_moved(&self, at: TopicPartition) -> bool {
+        self.parts().logs.until_moved(at).await
+    }
+
     async fn freshen(&self, at: TopicPartition, asked: &Freshness) -> Result<(), Failure> {
         if !mutants::planted!("read-unchecked") {
             self.check_id(Read, at.topic).await?;

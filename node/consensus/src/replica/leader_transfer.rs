@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use waymark_macros::boxed;
 use waymark_node_base::coverage_marks::mark;
 use waymark_proto::ids::{NodeId, ReplicaId};
 
 use super::shard::{ReplicaCore, Shard};
+use crate::raft::observer::Leadership;
 use crate::raft::proposal::ProposeError;
 use crate::raft::types::RaftNode;
 
@@ -20,13 +21,40 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const ON_THE_WAY: u64 = 256;
 /// How long clients may still take a replica for the leader after it has handed over. A node
 /// without a replica learns of the next one within a second.
-const STILL_NAMED: Duration = Duration::from_secs(3);
+pub(super) const STILL_NAMED: Duration = Duration::from_secs(3);
+/// How long after the start of a move requests wait for its end. They hold up their connections.
+const SUCCESSOR_AWAITED: Duration = Duration::from_secs(1);
 
 impl Shard {
     /// Returns whether this replica hands its leadership over now, or has done so moments ago.
     #[must_use]
     pub fn has_just_handed_over(&self) -> bool {
         self.core.handed_over_at.lock().is_some_and(|at| at.elapsed() < STILL_NAMED)
+    }
+
+    /// Returns whether a planned move of the leadership has begun within this time, on any node.
+    #[must_use]
+    pub fn has_moved_within(&self, time: Duration) -> bool {
+        self.core.succession.borrow().began.is_some_and(|at| at.elapsed() < time)
+    }
+
+    /// Waits until a planned move has ended: this replica serves, or knows which other one leads.
+    /// Returns false, at once, unless a move has just begun.
+    #[boxed]
+    pub async fn until_moved(&self) -> bool {
+        let succession = *self.core.succession.borrow();
+        let until = succession.began.map(|at| at + SUCCESSOR_AWAITED);
+        let Some(until) = until.filter(|until| Instant::now() < *until) else { return false };
+        let mut leadership = self.watch_leadership();
+        let ended = leadership.wait_for(|now| {
+            now.term > succession.from_term && (now.ready || self.is_led_elsewhere(*now))
+        });
+        let _has_ended = timeout_at(until, ended).await.is_ok();
+        true
+    }
+
+    pub(super) fn is_led_elsewhere(&self, now: Leadership) -> bool {
+        now.leader.is_some_and(|leader| leader != self.replica().node)
     }
 
     /// Hands the leadership to a replica that is up to date (S13). Proposals wait meanwhile.
@@ -52,6 +80,7 @@ impl Shard {
         tracing::info!(shard = %self.id(), to = %to, "transferring the leadership");
         *core.handed_over_at.lock() = Some(Instant::now());
         let term = self.leadership().term;
+        core.succession.send_modify(|it| it.begin(term));
         let asked = core.raft.trigger().transfer_leader(RaftNode(to)).await;
         asked.map_err(|_| ProposeError::NotHere(self.id()))?;
         let mut leadership = core.leadership.subscribe();

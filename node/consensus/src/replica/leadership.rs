@@ -19,6 +19,7 @@ pub(crate) async fn publish(shard: &Shard) -> Fatal<C> {
     let mut changes = shard.core.raft.server_metrics();
     let mut leading = shard.core.applied.leading.subscribe();
     let mut followed = shard.core.followed.subscribe();
+    let mut succession = shard.core.succession.subscribe();
     loop {
         let now = {
             let seen = changes.borrow_watched();
@@ -31,13 +32,15 @@ pub(crate) async fn publish(shard: &Shard) -> Fatal<C> {
             let followed = *followed.borrow_and_update();
             Leadership { leader, term, ready, followed: leads && followed }
         };
-        set(shard, now);
+        let successor = succession.borrow_and_update().ahead_of(now);
+        set(shard, successor.unwrap_or(now));
         tokio::select! {
             // Fails once the replica's task has ended for any reason. These metrics change with
             // each message from a leader, and the full ones several times for each entry.
             changed = changes.changed() => if changed.is_err() { break },
             _ = leading.changed() => {}
             _ = followed.changed() => {}
+            _ = succession.changed() => {}
         }
     }
     end(shard);

@@ -8,5 +8,6 @@ pub(crate) mod log_pins;
 pub(crate) mod open_retry;
 pub(crate) mod quorum_contact;
 pub(crate) mod shard;
+mod succession;
 mod tiers;
 pub(crate) mod write_rate;

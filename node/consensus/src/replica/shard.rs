@@ -26,6 +26,7 @@ use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use super::ack_trace::acked;
 use super::log_pins::LogPins;
+use super::succession::{Succession, WatchedRaft};
 use crate::network::RaftRpc;
 use crate::raft::observer::Leadership;
 use crate::raft::proposal::{Committed, OutcomeLost, ProposeError};
@@ -67,6 +68,7 @@ pub(crate) struct ReplicaCore {
     pub(crate) transfer_patience: Duration,
     /// When this replica last began to hand its leadership over, or saw that done.
     pub(crate) handed_over_at: Mutex<Option<Instant>>,
+    pub(super) succession: watch::Sender<Succession>,
     /// The last leader whose connection ended, and until when its successor is awaited (S32).
     pub(crate) disconnected_leader: Mutex<Option<(NodeId, Instant)>>,
     /// Leader changes that this replica has observed.
@@ -76,7 +78,8 @@ pub(crate) struct ReplicaCore {
 impl Shard {
     pub(crate) fn new(applied: Arc<ReplicaState>, raft: Raft, transfer_patience: Duration) -> Self {
         let unknown = Leadership { leader: None, term: 0, ready: false, followed: false };
-        let rpc: Arc<dyn RaftRpc> = Arc::new(raft.clone());
+        let succession = watch::Sender::new(Succession::default());
+        let rpc = Arc::new(WatchedRaft { raft: raft.clone(), succession: succession.clone() });
         let leadership = watch::channel(unknown).0;
         let core = ReplicaCore {
             applied,
@@ -88,6 +91,7 @@ impl Shard {
             gate: RwLock::new(()),
             transfer_patience,
             handed_over_at: Mutex::new(None),
+            succession,
             disconnected_leader: Mutex::new(None),
             leader_changes: Counter::default(),
         };
@@ -212,8 +216,12 @@ impl Shard {
             }));
         }
         let owed = PendingProposal { done: Some(done), core: Arc::downgrade(&self.core) };
-        let complete = OnComplete(Box::new(move |outcome| owed.complete(outcome)));
         let _gate = self.core.gate.read().await;
+        if self.has_just_handed_over() && self.is_led_elsewhere(self.leadership()) {
+            // Raft would say the same, but only after it has synced its votes.
+            return owed.refuse(self.not_leader());
+        }
+        let complete = OnComplete(Box::new(move |outcome| owed.complete(outcome)));
         // An error means that the replica has stopped. The responder was dropped with the request,
         // which has already notified `done`.
         let _ = self.core.raft.client_write_ff(Payload(command), Some(complete)).await;
@@ -348,6 +356,12 @@ struct PendingProposal {
 }
 
 impl PendingProposal {
+    fn refuse(mut self, error: ProposeError) {
+        if let Some(done) = self.done.take() {
+            done(Err(error));
+        }
+    }
+
     fn complete(mut self, outcome: Result<ClientWriteResponse<C>, ClientWriteError<C>>) {
         let Some(done) = self.done.take() else { return };
         let Some(core) = self.core.upgrade() else {

@@ -27,6 +27,8 @@ use waymark_node_storage::tables::MemoryTables;
 use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 use waymark_proto::transport::{Purpose, TcpDial, server};
 
+use crate::stalled_disk::StalledDisk;
+
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 pub(crate) const GROUP: &str = "readers";
 /// Added to a node's number to name the folder where its old disk is set aside.
@@ -89,6 +91,7 @@ pub(crate) struct Node {
     pub(crate) consensus: Consensus,
     pub(crate) notes: Arc<Notes>,
     pub(crate) journal: Journal,
+    pub(crate) journal_disk: Arc<StalledDisk>,
     runtime: Option<Runtime>,
 }
 
@@ -167,7 +170,8 @@ impl Cluster {
         journal.new_journal_id = random.next_u64();
         let started = runtime.block_on(async move {
             let disk = Arc::new(RealDisk::open(folder).unwrap());
-            let journal = Journal::open(disk.clone(), journal).await.unwrap();
+            let journal_disk = Arc::new(StalledDisk::over(RealDisk::clone(&disk)));
+            let journal = Journal::open(journal_disk.clone(), journal).await.unwrap();
             let tables = Arc::new(MemoryTables::default());
             let store = Store::open(disk.clone(), tables.clone(), store_options()).await.unwrap();
             let env = Env {
@@ -185,12 +189,12 @@ impl Cluster {
             let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
             let routes = server(Purpose::Peer).add_routes(consensus.peer_routes());
             tokio::spawn(routes.serve_with_incoming(incoming));
-            Ok((consensus, journal))
+            Ok((consensus, journal, journal_disk))
         });
         match started {
-            Ok((consensus, journal)) => {
+            Ok((consensus, journal, journal_disk)) => {
                 let runtime = Some(runtime);
-                self.nodes.insert(node, Node { consensus, notes, journal, runtime });
+                self.nodes.insert(node, Node { consensus, notes, journal, journal_disk, runtime });
                 Ok(())
             }
             Err(error) => {

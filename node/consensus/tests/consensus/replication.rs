@@ -113,6 +113,22 @@ fn a_transfer_loses_no_proposal() {
 }
 
 #[test]
+fn a_leader_that_cannot_sync_its_vote_still_names_its_successor() {
+    let cluster = Cluster::running(3, options());
+    cluster.wait("shard 1 led by node 1", |cluster| cluster.leader(SHARD) == Some(1));
+    let node = &cluster.nodes[&1];
+    let old = node.consensus.shard(SHARD).unwrap();
+    node.journal_disk.stall(true);
+    let refused = cluster.block_on(async {
+        // On a busy machine, the third node may win.
+        let _moved = old.transfer_to(NodeId(2)).await;
+        old.propose(offset_commit(0, 1), Instant::now() + PATIENCE).await
+    });
+    node.journal_disk.stall(false);
+    assert!(matches!(refused, Err(ProposeError::NotLeader { leader: Some(_), .. })), "{refused:?}");
+}
+
+#[test]
 fn without_a_quorum_a_proposal_is_never_acknowledged() {
     let mut cluster = Cluster::running(3, options());
     cluster.kill(2);

@@ -104,6 +104,9 @@ impl DiskFile for StalledFile {
     async fn set_len(&self, len: u64) -> io::Result<()> {
         self.file.set_len(len).await
     }
+    async fn names(&self) -> io::Result<u64> {
+        self.file.names().await
+    }
     async fn allocate(&self, len: u64) -> io::Result<Allocation> {
         self.file.allocate(len).await
     }
