@@ -203,6 +203,8 @@ struct BrokerCore {
     backup_checks: Mutex<backup_checks::LastChecks>,
     bucket_status: Mutex<tiering::BucketStatus>,
     transaction_ages: transactions::Ages,
+    /// Like the ages, but of followers too, and kept when a leadership moves.
+    transactions_seen: transactions::Ages,
     registry: schemas::RegistryWork,
     shares: share::ShareWork,
     tenants: tenants::StoredBytes,
@@ -254,6 +256,7 @@ impl Broker {
             backup_checks: Mutex::default(),
             bucket_status: Mutex::default(),
             transaction_ages: transactions::Ages::default(),
+            transactions_seen: transactions::Ages::default(),
             registry: schemas::RegistryWork::default(),
             shares: share::ShareWork::default(),
             tenants: tenants::StoredBytes::default(),

@@ -164,6 +164,23 @@ fn a_client_that_never_retries_commits_on_its_old_connection_to_the_new_coordina
 }
 
 #[test]
+fn a_connection_that_is_younger_than_its_transaction_ends_it_on_either_side_of_a_move() {
+    for asks_the_old in [true, false] {
+        with_open_transaction(async move |mut producer| {
+            sleep(Duration::from_secs(1)).await;
+            let mut younger = producer.client.another();
+            for node in 1..=3 {
+                younger.ask(node, ApiVersionsRequest::default(), 2).await;
+            }
+            let new = producer.move_coordinator().await;
+            sleep(Duration::from_secs(1)).await;
+            let node = if asks_the_old { producer.first } else { new };
+            assert_eq!(younger.ask(node, producer.commit(), 2).await.error_code, 0);
+        });
+    }
+}
+
+#[test]
 fn an_end_that_may_have_been_retried_decides_nothing_at_the_new_coordinator() {
     with_open_transaction(async |mut producer| {
         let mut older = Vec::new();
@@ -177,6 +194,8 @@ fn an_end_that_may_have_been_retried_decides_nothing_at_the_new_coordinator() {
             connection.call(&versions, 3).await.unwrap();
             older.push((node, connection));
         }
+        assert_eq!(producer.client.ask(producer.first, producer.commit(), 1).await.error_code, 0);
+        assert_eq!(producer.add(producer.first).await, 0);
         let new = producer.move_coordinator().await;
         sleep(SETTLING).await;
         let mut older =

@@ -52,6 +52,7 @@ async fn end_due_transactions(core: &BrokerCore) {
                 continue;
             }
         }
+        core.note_unfinished();
         for (shard, id, step) in core.due_steps(&mut ending) {
             if running.insert(id.clone()) {
                 jobs.push(async move {
@@ -66,6 +67,22 @@ async fn end_due_transactions(core: &BrokerCore) {
 }
 
 impl BrokerCore {
+    /// Notes when each replica first sees a transaction, whether it leads or not. Otherwise every
+    /// move would make a producer's new connection look older than its transaction (S31).
+    fn note_unfinished(&self) {
+        let began = Instant::now();
+        let mut unfinished = BTreeSet::new();
+        for shard in self.consensus.shards() {
+            shard.read(|state| {
+                for it in state.unfinished_transactions().filter_map(|(_, it)| it.unfinished()) {
+                    self.transactions_seen.of(shard.id(), it);
+                    unfinished.insert((shard.id(), it.producer.id));
+                }
+            });
+        }
+        self.transactions_seen.retain(began, |key| unfinished.contains(key));
+    }
+
     /// Returns what is due for each unfinished transaction: a step, or else its markers. `ending`
     /// has the decided ones of the last check, whose callers have had their time.
     fn due_steps(

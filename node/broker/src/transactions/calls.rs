@@ -59,7 +59,7 @@ impl BrokerCore {
     fn may_be_late(&self, shard: &Shard, open: &Transaction, from: ConnectionAge) -> bool {
         !open.is_first_of_epoch
             && from.added_to != Some(open.number)
-            && from.began <= self.transaction_ages.of(shard.id(), open).at
+            && from.began <= self.transactions_seen.of(shard.id(), open).at
             && !mutants::planted!("late-end-accepted")
     }
 
@@ -160,7 +160,10 @@ impl TransactionAdmin for Broker {
         // From now on, a new connection may end it.
         shard.read(|state| {
             let open = state.transactional_id(id).and_then(TransactionalId::open);
-            open.map(|open| core.transaction_ages.of(shard.id(), open))
+            open.map(|open| {
+                core.transactions_seen.of(shard.id(), open);
+                core.transaction_ages.of(shard.id(), open)
+            })
         });
         Ok(added.number)
     }
