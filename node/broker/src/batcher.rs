@@ -4,7 +4,7 @@
 //!
 //! While an entry is in flight, the next one waits until it is large enough, because an entry costs
 //! every replica the same work whether it carries one small batch or a hundred. Large entries are
-//! sent back to back.
+//! sent back to back. So are small ones, at intervals, where the followers are far away.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout_at};
 use waymark_node_base::mutants;
 use waymark_node_consensus::{Committed, ProposeError, Shard};
 use waymark_node_state::command::{Produce, ProduceItem};
@@ -78,7 +78,13 @@ impl Queue {
             return false;
         }
         let large = is_large(self.bytes, options);
-        self.window.is_empty() || large || self.sent.is_some_and(|sent| sent.elapsed() >= STALE)
+        large || self.small_entry_waits_until(options).is_none_or(|at| at <= Instant::now())
+    }
+
+    /// Returns the time before which no small entry is sent, unless no entry is in flight.
+    fn small_entry_waits_until(&self, options: &BrokerOptions) -> Option<Instant> {
+        let sent = self.sent.filter(|_| !self.window.is_empty())?;
+        Some(sent + self.window.small_entry_interval(options).unwrap_or(STALE))
     }
 
     /// Dequeues the batches of the next entry: at least one, unless the queue is empty.
@@ -116,7 +122,7 @@ fn by_partition(mut taken: Vec<QueuedBatch>) -> Vec<QueuedBatch> {
 #[derive(Debug, Default)]
 pub(super) struct ShardBatcher {
     queue: Mutex<Queue>,
-    /// Notified when an entry is due.
+    /// Notified when an entry is due, or the time of the next one may have changed.
     due: Notify,
 }
 
@@ -162,19 +168,22 @@ impl ShardBatcher {
     fn landed(&self, bytes: usize, took: Option<Duration>, options: &BrokerOptions) {
         let mut queue = self.queue();
         queue.window.landed(is_large(bytes, options), took, options);
-        if queue.is_due(options) {
+        if queue.is_due(options) || !queue.window.is_empty() {
             self.due.notify_one();
         }
     }
 
     /// Waits until an entry may be due.
-    async fn turn(&self) {
-        let landing = !self.queue().window.is_empty();
+    fn turn(&self, options: &BrokerOptions) -> impl Future<Output = ()> + use<'_> {
+        let queue = self.queue();
+        let until = queue.small_entry_waits_until(options);
+        let until = until.filter(|at| *at > Instant::now() || queue.is_due(options));
         let due = self.due.notified();
-        if landing {
-            let _ = timeout(STALE, due).await;
-        } else {
-            due.await;
+        async move {
+            match until {
+                Some(until) => timeout_at(until, due).await.unwrap_or_default(),
+                None => due.await,
+            }
         }
     }
 
@@ -242,8 +251,9 @@ async fn drive(core: Weak<BrokerCore>, shard: ShardId, batcher: Arc<ShardBatcher
     loop {
         let Some(alive) = core.upgrade() else { return };
         if !batcher.queue().is_due(&alive.options) {
+            let turn = batcher.turn(&alive.options);
             drop(alive);
-            batcher.turn().await;
+            turn.await;
             continue;
         }
         // Wait before dequeuing, so that batches can still be withdrawn meanwhile.
@@ -276,9 +286,13 @@ async fn send(
     let command = Command::Produce(Produce { append_time_ms: now_ms, items });
     let (owner, batcher) = (Arc::clone(core), Arc::clone(batcher));
     let sent = Instant::now();
-    let done = Box::new(move |outcome| {
+    let done = Box::new(move |outcome: Result<Committed, ProposeError>| {
+        let took = sent.elapsed();
+        if outcome.is_ok() {
+            batcher.queue().window.committed(took);
+        }
         // Free the slot first, so that the next entry can be built while callers are notified.
-        batcher.landed(bytes, Some(sent.elapsed()), &owner.options);
+        batcher.landed(bytes, Some(took), &owner.options);
         complete_batches(&owner, shard, owed, outcome);
     });
     replica.submit(command, done).await;
@@ -407,14 +421,28 @@ mod tests {
     async fn an_entry_that_does_not_land_holds_the_next_one_back_for_a_while_only() {
         let (batcher, options) = (ShardBatcher::default(), options());
         batcher.push(waiting(10), &options);
-        batcher.turn().await;
+        batcher.turn(&options).await;
         batcher.take(&options).expect("the first one");
         batcher.push(waiting(20), &options);
         assert_eq!(sizes(batcher.take(&options)), None);
-        batcher.turn().await;
+        batcher.turn(&options).await;
         assert_eq!(sizes(batcher.take(&options)), Some(vec![20]));
         batcher.push(waiting(30), &options);
         assert_eq!(sizes(batcher.take(&options)), None, "nor does a stuck shard fill with entries");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn small_entries_spread_over_a_long_round_trip() {
+        let (batcher, options) = (ShardBatcher::default(), options());
+        batcher.queue().window.committed(Duration::from_millis(30));
+        let began = Instant::now();
+        for expected_ms in [0, 10, 20] {
+            batcher.push(waiting(10), &options);
+            while batcher.take(&options).is_none() {
+                batcher.turn(&options).await;
+            }
+            assert_eq!(began.elapsed().as_millis(), expected_ms);
+        }
     }
 
     /// Queues batches for partitions 1, 0, 1 and 0, and returns their sizes in entry order.

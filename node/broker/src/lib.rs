@@ -55,6 +55,7 @@ mod batcher;
 mod change_notifier;
 mod checked_clock;
 mod cluster;
+mod commit_times;
 mod committed_reads;
 mod compaction;
 mod disk_full;

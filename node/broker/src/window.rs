@@ -11,6 +11,7 @@ use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 
 use super::BrokerOptions;
+use super::commit_times::CommitTimes;
 
 /// The entries in flight of one shard, and their current limit.
 #[derive(Debug, Default)]
@@ -20,6 +21,8 @@ pub(super) struct Window {
     large: usize,
     /// The limit of large entries, less 1. It begins low, because nothing is known of the disks.
     earned: usize,
+    /// `None` until an entry has been committed.
+    times: Option<CommitTimes>,
 }
 
 impl Window {
@@ -29,6 +32,20 @@ impl Window {
 
     pub(super) fn is_full(&self, options: &BrokerOptions) -> bool {
         self.large > self.earned || self.in_flight >= options.settings.entries_in_flight as usize
+    }
+
+    /// Returns the interval after which a small entry may follow the latest one, if there is room
+    /// for it. Entries without intervals would leave in a burst, and the next batch would wait for
+    /// a whole round trip.
+    pub(super) fn small_entry_interval(&self, options: &BrokerOptions) -> Option<Duration> {
+        let times = self.times.filter(|times| times.smoothed <= options.commit_target)?;
+        let depth = times.pipeline_depth().min(options.settings.entries_in_flight);
+        (self.in_flight < depth as usize).then(|| times.smoothed / depth)
+    }
+
+    /// Records the time of a commit. That of a refusal says nothing about the followers.
+    pub(super) fn committed(&mut self, took: Duration) {
+        self.times.get_or_insert_with(|| CommitTimes::new(took)).record(took);
     }
 
     pub(super) fn sent(&mut self, is_large: bool) {
