@@ -1,6 +1,7 @@
 //! Hands the leadership of a shard over to another replica (S13). Never decides who should lead:
 //! see `leader_balancer`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ServerState;
@@ -73,6 +74,7 @@ impl Shard {
             return Err(self.not_leader());
         }
         let _closed = core.gate.write().await;
+        let _may_hang = timeout(core.transfer_patience / 4, core.until_all_answered()).await;
         let level = timeout(core.transfer_patience, core.until_it_lacks(to, 0)).await;
         if !matches!(level, Ok(true)) {
             return Err(self.not_leader());
@@ -99,10 +101,22 @@ impl Shard {
 }
 
 impl ReplicaCore {
+    /// Waits for the outcomes of all proposals. After a transfer they would come only once this
+    /// replica has synced its votes, which takes seconds on a slow disk.
+    async fn until_all_answered(&self) {
+        while Arc::strong_count(&self.unanswered) > 1 {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Waits until a replica lags by `at_most` entries or fewer. Returns false if this node is not
     /// the leader.
     async fn until_it_lacks(&self, to: ReplicaId, at_most: u64) -> bool {
         loop {
+            // On a slow disk, Raft's metrics show the end of a leadership late.
+            if self.leadership.borrow().leader != Some(self.applied.replica.node) {
+                return false;
+            }
             {
                 let metrics = self.raft.metrics();
                 let metrics = metrics.borrow_watched();

@@ -65,6 +65,8 @@ pub(crate) struct ReplicaCore {
     /// Held shared while a proposal is submitted, and exclusively during a transfer: no entry may
     /// follow the one that the new leader must have (S13).
     pub(crate) gate: RwLock<()>,
+    /// Each proposal that has passed the gate holds a clone, until it has its outcome.
+    pub(super) unanswered: Arc<()>,
     pub(crate) transfer_patience: Duration,
     /// When this replica last began to hand its leadership over, or saw that done.
     pub(crate) handed_over_at: Mutex<Option<Instant>>,
@@ -89,6 +91,7 @@ impl Shard {
             leadership,
             followed: watch::Sender::new(true),
             gate: RwLock::new(()),
+            unanswered: Arc::default(),
             transfer_patience,
             handed_over_at: Mutex::new(None),
             succession,
@@ -221,7 +224,11 @@ impl Shard {
             // Raft would say the same, but only after it has synced its votes.
             return owed.refuse(self.not_leader());
         }
-        let complete = OnComplete(Box::new(move |outcome| owed.complete(outcome)));
+        let unanswered = Arc::clone(&self.core.unanswered);
+        let complete = OnComplete(Box::new(move |outcome| {
+            owed.complete(outcome);
+            drop(unanswered);
+        }));
         // An error means that the replica has stopped. The responder was dropped with the request,
         // which has already notified `done`.
         let _ = self.core.raft.client_write_ff(Payload(command), Some(complete)).await;
