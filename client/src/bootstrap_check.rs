@@ -38,6 +38,7 @@ pub(crate) async fn check(
             connections.abandon(&link.address, Carries::Calls);
         }
         if let Some(cluster) = cluster {
+            link.note_answer();
             by_cluster.entry(cluster).or_default().push(&link.address);
         }
     }

@@ -77,8 +77,10 @@ impl AddressCheck {
         };
         let of_kafka = |mut listener: KafkaListenerSettings| {
             let address = listener.advertise.remove(&config.node.id)?;
-            // Health has a note on a malformed address already.
-            let is_needed = address != listener.address && !address.contains(['/', ',']);
+            // Health has a note on a malformed address of the default listener already.
+            let is_noted = listener.name == "default" && address.contains(['/', ',']);
+            let is_needed =
+                address != listener.address && !is_noted && !is_own_port(config, &address);
             let needs_certificate = !listener.protocol.has_sasl() && !config.tls.allow_anonymous;
             let identity = tls.filter(|_| needs_certificate).cloned();
             let has_tls = listener.protocol.has_tls();
@@ -133,6 +135,16 @@ impl AddressCheck {
         consensus.set_misaddressed(problem);
         consensus.set_notes("client address", notes);
     }
+}
+
+/// Returns whether an address is the loopback side of one of this node's Kafka listeners. In a
+/// container, clients mean a published port by it, which the node cannot reach.
+fn is_own_port(config: &Config, address: &str) -> bool {
+    let Some(("localhost" | "127.0.0.1" | "[::1]", port)) = address.rsplit_once(':') else {
+        return false;
+    };
+    let wildcards = [format!("0.0.0.0:{port}"), format!("[::]:{port}")];
+    config.all_kafka_listeners().iter().any(|listener| wildcards.contains(&listener.address))
 }
 
 impl CheckedAddress {

@@ -13,7 +13,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 use waymark_client::cli::{Exit, OutputFormat};
 use waymark_node::config::reached_from_here;
-use waymark_proto::transport::{Purpose, TcpDial, channel};
+use waymark_proto::transport::{Dial as _, Purpose, TcpDial, channel};
 
 use super::{CommandFailure, node, run_async};
 
@@ -92,6 +92,10 @@ pub(super) fn run(arguments: &ProbeArguments) -> Result<ExitCode, CommandFailure
 
 /// Returns whether the node reports `service` as serving, or `None` if it does not respond.
 pub(super) async fn serves(address: &str, service: &str) -> Option<bool> {
+    if address.parse::<std::net::SocketAddr>().is_err() {
+        // A channel does not wait for a slow look-up, and this one gets no second call.
+        TcpDial.connect(address).await.ok()?;
+    }
     let channel = channel(Arc::new(TcpDial), address, Purpose::Client).ok()?;
     let asked = HealthCheckRequest { service: service.to_owned() };
     let answer = HealthClient::new(channel).check(asked).await.ok()?;

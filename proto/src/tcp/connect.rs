@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::resolver::{Resolved, SYSTEM};
+use super::resolver::{Resolved, SYSTEM, is_dns_failure, patience};
 
 /// The head start of each address over the next one.
 const NEXT_AFTER: Duration = Duration::from_millis(250);
@@ -27,7 +27,13 @@ pub(crate) async fn connect(address: &str) -> io::Result<TcpStream> {
     };
     let Resolved { mut addresses, stale } = SYSTEM.resolve(host).await?;
     addresses.iter_mut().for_each(|address| address.set_port(port));
-    let connected = first_to_accept(alternating(addresses), TcpStream::connect).await;
+    let connecting = first_to_accept(alternating(addresses), TcpStream::connect);
+    let connected = if stale.as_deref().is_some_and(is_dns_failure) {
+        // The host may have moved, and the caller's own timeout would not name DNS.
+        timeout(patience(), connecting).await.unwrap_or_else(|late| Err(late.into()))
+    } else {
+        connecting.await
+    };
     connected.map_err(|error| match stale {
         Some(why) => {
             io::Error::new(error.kind(), format!("{error} at the last known address; {why}"))

@@ -34,13 +34,18 @@ pub fn with_short_lookups<F: Future>(connecting: F) -> impl Future<Output = F::O
     PATIENCE.scope(SHORT_WAIT, connecting)
 }
 
+/// Returns the time within which the caller should learn of a failure of DNS.
+pub(super) fn patience() -> Duration {
+    PATIENCE.try_with(|patience| *patience).unwrap_or(LONG_WAIT)
+}
+
 /// Returns whether the message of a failed connection names DNS as a cause.
 #[must_use]
 pub fn is_dns_failure(message: &str) -> bool {
     message.contains(FAILURE)
 }
 
-type Lookup = fn(&str) -> io::Result<Vec<SocketAddr>>;
+type NameLookup = fn(&str) -> io::Result<Vec<SocketAddr>>;
 
 fn ask_system(host: &str) -> io::Result<Vec<SocketAddr>> {
     Ok((host, 0).to_socket_addrs()?.collect())
@@ -81,12 +86,12 @@ fn is_temporary(error: &io::Error) -> bool {
 
 #[derive(Debug)]
 pub(super) struct Resolver {
-    lookup: Lookup,
+    lookup: NameLookup,
     names: Mutex<BTreeMap<String, watch::Sender<KnownName>>>,
 }
 
 impl Resolver {
-    const fn new(lookup: Lookup) -> Self {
+    const fn new(lookup: NameLookup) -> Self {
         Self { lookup, names: Mutex::new(BTreeMap::new()) }
     }
 
@@ -99,19 +104,20 @@ impl Resolver {
         let before = name.borrow().clone();
         if let Some(asked_at) = before.asked_at {
             let patience = match before.addresses.is_empty() {
-                true => PATIENCE.try_with(|patience| *patience).unwrap_or(LONG_WAIT),
+                true => patience(),
                 false => KNOWN_AFTER,
             };
             let ended = name.wait_for(|name| name.asked_at != Some(asked_at));
             let _ = timeout(patience.saturating_sub(asked_at.elapsed()), ended).await;
         }
         let KnownName { addresses, failure, asked_at } = name.borrow().clone();
-        let why = || explain(failure.as_deref().unwrap_or("no name server has answered yet"));
         if addresses.is_empty() {
-            return Err(io::Error::other(why()));
+            let why = failure.as_deref().unwrap_or("no name server has answered yet");
+            return Err(io::Error::other(explain(why)));
         }
         let is_late = asked_at.is_some() && asked_at == before.asked_at;
-        Ok(Resolved { addresses, stale: (is_late || failure.is_some()).then(why) })
+        let is_slow = is_late.then(|| format!("DNS is slow for {host}"));
+        Ok(Resolved { addresses, stale: failure.as_deref().map(explain).or(is_slow) })
     }
 
     /// Starts a look-up unless one runs. Returns `None` if there is no room for the name.
