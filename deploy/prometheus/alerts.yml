@@ -98,6 +98,15 @@ groups:
           summary: "1 of 100 journal syncs of {{ $labels.instance }} takes more than {{ $value | humanizeDuration }}"
           description: Every acknowledgement waits for a majority of such disks. At twice the election timeout a leader gives up.
 
+      - alert: WaymarkNodeSlow
+        expr: waymark_node_slow > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is much slower than its peers"
+          description: Other nodes lead in its place, but the loss of one of them would slow every acknowledgement. `waymark cluster health` blames its disk or its process.
+
       - alert: WaymarkDiskHangs
         expr: waymark_journal_wait_seconds > 10
         labels:

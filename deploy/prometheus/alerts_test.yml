@@ -227,6 +227,16 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkJournalSyncSlow"}', value: 1 }]
 
+  - name: a node stays much slower than its peers
+    interval: 1m
+    input_series:
+      - { series: 'waymark_node_slow{instance="a"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkNodeSlow"}', value: 1 }]
+
   - name: a journal sync never ends
     interval: 1m
     input_series:

@@ -31,6 +31,7 @@ pub const STATES: &[&str] = &[
     "leader-elected",
     "leader-lost-quorum",
     "dead-leader-noticed",
+    "slow-node-noticed",
     "short-runs-written",
 ];
 

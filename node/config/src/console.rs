@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::Config;
-use super::section::{Legal, OFF, any_text, either, is_address, section};
+use super::section::{Legal, OFF, any_text, either, is_address, names, section};
 use super::security::TlsUse;
 use super::value::Value;
 
@@ -37,11 +37,6 @@ fn address_auto_or_off() -> Legal<String> {
         words: "host:port, auto or off".to_owned(),
         holds: Box::new(|text| [AUTO, OFF].contains(&text.as_str()) || is_address(text)),
     }
-}
-
-fn names(words: &str, forbidden: &'static [char]) -> Legal<Vec<String>> {
-    let is_legal = move |name: &String| !name.is_empty() && !name.contains(forbidden);
-    Legal { words: words.to_owned(), holds: Box::new(move |all| all.iter().all(is_legal)) }
 }
 
 fn networks() -> Legal<Vec<String>> {

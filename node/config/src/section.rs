@@ -83,6 +83,12 @@ pub(super) fn addresses() -> Legal<Vec<String>> {
     }
 }
 
+/// Accepts a list of names that are not empty.
+pub(super) fn names(words: &str, forbidden: &'static [char]) -> Legal<Vec<String>> {
+    let is_legal = move |name: &String| !name.is_empty() && !name.contains(forbidden);
+    Legal { words: words.to_owned(), holds: Box::new(move |all| all.iter().all(is_legal)) }
+}
+
 /// Accepts `host:port` or `off`.
 pub(super) fn address_or_off() -> Legal<String> {
     Legal {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::kafka_listeners::KafkaProtocol;
 use super::section::{
     OFF, address, address_of_a_host, address_or_off, addresses, any_text, any_word, between,
-    derived_or_between, either, not_empty, one_of, section,
+    derived_or_between, either, names, not_empty, one_of, section,
 };
 use super::value::Size;
 
@@ -76,7 +76,7 @@ section! {
         peer: String = String::new(), address_of_a_host();
         /// Address advertised to Kafka clients.
         kafka: String = String::new(), address_of_a_host();
-        /// Interval at which the node asks who answers at its address for clients, unless it
+        /// Interval at which the node asks who answers at each address for clients, unless it
         /// listens at exactly that address. A node with an empty disk also asks once at its peer
         /// address. 0 never asks. It applies beside a list of nodes too.
         check_interval: Duration = secs(10), between(secs(0), secs(86_400));
@@ -111,6 +111,9 @@ section! {
         /// The cluster removes a node that has been silent for so long, if the others can hold its
         /// replicas. 0 never does.
         replace_after: Duration = secs(0), between(secs(0), secs(365 * 86_400));
+        /// Racks whose nodes should lead, such as those near your programs. A node in another rack
+        /// leads only what none of them can. An empty list prefers no rack.
+        leader_racks: Vec<String> = Vec::new(), names("a list of racks; one text separates them by semicolons", &[]);
     }
 }
 
@@ -216,7 +219,8 @@ section! {
         /// Time for which the journal keeps entries below the checkpoint in files that are full.
         /// Until then, the entries keep the disk space of records that retention has removed.
         catchup_log_time: Duration = secs(300), between(ms(100), secs(365 * 86_400));
-        /// Interval at which leaderships are moved back to their preferred nodes.
+        /// Interval at which leaderships are moved back to their preferred nodes. A node that was
+        /// much slower than its peers must first be well for six intervals.
         balance_interval: Duration = secs(5), between(ms(100), secs(3600));
     }
 }
@@ -276,9 +280,9 @@ section! {
         /// Maximum bytes of batches in one Raft entry, at most an eighth of a journal file. A
         /// single batch may exceed the limit.
         entry_bytes: Size = Size::kib(512), between(Size::kib(4), Size::mib(16));
-        /// Maximum number of large entries in flight per shard. Small entries are sent one at a
-        /// time, while batches accumulate for the next one. A shard begins with one, and sends more
-        /// while they take less than half of `consensus.election_min` to commit.
+        /// Maximum number of entries in flight per shard. A shard begins with one large entry, and
+        /// sends more while they take less than half of `consensus.election_min` to commit. It
+        /// sends small entries one at a time, unless even its fastest commits take 4 ms or more.
         entries_in_flight: u32 = 8, between(1, 1024);
         /// Automatic creation of an unknown topic that a Kafka client asks for, if the client
         /// allows it. A misspelt name creates a topic too.

@@ -343,7 +343,7 @@ async fn run(context: &Arc<NodeContext>) {
     let disk = parts.env.disk.as_ref();
     let disk_space = disk_monitor::watch_disk_space(disk, &options.room, &context.free_space);
     // Boxed: a single combined future would exceed the compiler's recursion limit.
-    let all: [BoxFuture<'_, ()>; 13] = [
+    let all: [BoxFuture<'_, ()>; 14] = [
         formed.boxed(),
         journal.boxed(),
         discovery::leave_foreign_cluster(context).boxed(),
@@ -352,6 +352,7 @@ async fn run(context: &Arc<NodeContext>) {
         membership::reconciler::reconcile(context).boxed(),
         usage_meter::measure(context).boxed(),
         leader_balancer::balance(context).boxed(),
+        supervisor::slow_node::compare_with_peers(context).boxed(),
         stall_detector::note_slow_journal(context).boxed(),
         stall_detector::leave_stalled_disk(context).boxed(),
         journal_reclaimer::reclaim(&parts.journal, replicas, options, &context.free_space).boxed(),

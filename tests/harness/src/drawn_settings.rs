@@ -142,6 +142,7 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("bucket.region", "a simulated node is given its bucket"),
     ("bucket.url", "a simulated node is given its bucket"),
     ("cluster.id", "the scenario `grow` shows that a seed finds its cluster without it"),
+    ("cluster.leader_racks", "the scenario `leader-racks` sets it"),
     ("cluster.partitions", "every topic of a run says how many partitions it wants"),
     ("cluster.replace_after", "the scenario `shrink` sets it"),
     ("cluster.seeds", "spare hosts have it, and all nodes of the scenarios `grow` and `rack-lost`"),

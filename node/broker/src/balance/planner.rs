@@ -3,7 +3,8 @@
 //! 1. Each shard has its replication factor, on nodes that stay.
 //! 2. A shard's replicas are in different racks.
 //! 3. The disks are equally full, and the nodes have equally many replicas.
-//! 4. The leaders take equally many bytes, and are equally many.
+//! 4. The leaders are in `cluster.leader_racks`.
+//! 5. The leaders take equally many bytes, and are equally many.
 
 use std::collections::BTreeMap;
 
@@ -237,6 +238,7 @@ impl Planner {
         if !self.plan.moves.is_empty() {
             return;
         }
+        self.lead_in_leader_racks();
         let total: u64 = self.view.shards.iter().map(|it| it.write_rate).sum();
         let least = BUSY_RATE.max(total / self.view.shards.len().max(1) as u64 / SMALL_PART);
         let rate = |it: &ShardFacts| if it.write_rate >= least { it.write_rate } else { 0 };
@@ -245,8 +247,27 @@ impl Planner {
         self.even_leaders(BY_COUNT, |it| (1, rate(it) == 0 && it.partitions == 0));
     }
 
+    fn lead_in_leader_racks(&mut self) {
+        let nodes = &self.view.nodes;
+        let is_outside =
+            |node: &NodeId| nodes.get(node).is_some_and(|facts| facts.is_outside_leader_racks);
+        let should_lead = |node: &&NodeId| nodes[*node].takes_replicas() && !is_outside(node);
+        for shard in self.view.shards.iter_mut().filter(|shard| !shard.is_pinned) {
+            if is_outside(&shard.leader)
+                && let Some(to) = shard.nodes.iter().find(should_lead)
+            {
+                shard.leader = *to;
+                self.plan.leaders.insert(shard.shard, *to);
+            }
+        }
+    }
+
     fn even_leaders(&mut self, tolerance: Tolerance, weigh: impl Fn(&ShardFacts) -> (u64, bool)) {
-        let loads = self.loads(|_| 1, |it| std::slice::from_ref(&it.leader), weigh);
+        let mut loads = self.loads(|_| 1, |it| std::slice::from_ref(&it.leader), weigh);
+        let is_inside = |node: &NodeId| !self.view.nodes[node].is_outside_leader_racks;
+        if loads.keys().any(is_inside) {
+            loads.retain(|node, _| is_inside(node));
+        }
         even_out(loads, tolerance, |at, _, to| {
             let shard = &mut self.view.shards[at];
             let may_move = !shard.is_pinned && shard.nodes.contains(&to);

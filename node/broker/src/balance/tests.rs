@@ -91,6 +91,20 @@ fn new_nodes_take_their_share_of_replicas_and_leaders() {
 }
 
 #[test]
+fn the_leader_racks_share_all_leaders_that_no_operator_has_placed() {
+    let leaders = |outside: &[u32], is_pinned| {
+        let mut view = grown(3, 3, 4);
+        view.shards.iter_mut().for_each(|shard| shard.is_pinned = is_pinned);
+        outside.iter().for_each(|id| node(&mut view, *id).is_outside_leader_racks = true);
+        per_node(&settled(view), |shard, node| shard.leader == *node)
+    };
+    assert_eq!(leaders(&[3], false), [6, 6, 0]);
+    assert_eq!(leaders(&[1, 3], false), [0, 12, 0]);
+    assert_eq!(leaders(&[1, 2, 3], false), [4, 4, 4]);
+    assert_eq!(leaders(&[3], true), [4, 4, 4]);
+}
+
+#[test]
 fn small_changes_of_size_move_nothing() {
     let mut view = settled(grown(3, 5, 3));
     // Only the shards that could go from the fullest node to the emptiest grow.

@@ -30,6 +30,7 @@ pub(super) struct NodeFacts {
     pub(super) phase: NodePhase,
     pub(super) successor: Option<NodeId>,
     pub(super) is_alive: bool,
+    pub(super) is_outside_leader_racks: bool,
     /// The bytes that its disk can still take above `store.min_free_bytes`.
     pub(super) room: u64,
     /// The bytes of segments that its disk can hold in all.
@@ -62,6 +63,7 @@ pub(super) struct LiveNode {
     pub(super) usage: BTreeMap<ShardId, ReplicaUsage>,
     pub(super) disk: Option<Arc<DiskSpace>>,
     pub(super) catalog_applied: Option<u64>,
+    is_outside_leader_racks: bool,
 }
 
 impl LiveNode {
@@ -89,7 +91,9 @@ impl BrokerCore {
         let live = others.chain([(self.node, self.consensus.usage(), None)]);
         let live = live.map(|(node, usage, catalog_applied)| {
             let usage = usage.into_iter().map(|it| (it.shard, it)).collect();
-            (node, LiveNode { usage, disk: disks.remove(&node).flatten(), catalog_applied })
+            let disk = disks.remove(&node).flatten();
+            let is_outside_leader_racks = self.consensus.is_outside_leader_racks(node);
+            (node, LiveNode { usage, disk, catalog_applied, is_outside_leader_racks })
         });
         Observations { live: live.collect(), locations: self.shard_locations() }
     }
@@ -174,6 +178,7 @@ impl Observations {
             phase: record.phase,
             successor: record.successor,
             is_alive: live.is_some(),
+            is_outside_leader_racks: live.is_some_and(|live| live.is_outside_leader_racks),
             room: free.saturating_sub(awaited),
             capacity: free.saturating_add(live.map_or(0, LiveNode::bytes) + pulled),
         })

@@ -30,8 +30,23 @@ impl BrokerCore {
             .flatten()
             .chain(self.full_tenants_note())
             .chain(self.balance_notes())
+            .chain(self.leader_racks_note())
             .chain(about)
             .collect()
+    }
+
+    /// Names the shards that cannot be led from `cluster.leader_racks`.
+    fn leader_racks_note(&self) -> Option<Problem> {
+        let is_outside = |node| self.consensus.is_outside_leader_racks(node);
+        let mut shards = self.shard_locations();
+        shards.retain(|_, location| {
+            !location.voters.is_empty() && location.voters.iter().copied().all(is_outside)
+        });
+        (!shards.is_empty()).then(|| {
+            let what = format!("these racks hold no replica of {}, so other racks lead there", enumerated("shard", shards.keys()));
+            let remedy = "Compare the setting with the racks in `waymark cluster describe`, or name more racks";
+            Problem::with_remedy("cluster.leader_racks".to_owned(), what, remedy)
+        })
     }
 }
 

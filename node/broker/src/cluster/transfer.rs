@@ -55,6 +55,12 @@ impl BrokerCore {
             );
             return Err(failure(FailureCode::InvalidArgument, message));
         }
+        if self.consensus.is_slow(to) {
+            let message = format!(
+                "node {to} has been much slower than its peers, so it takes no leadership yet: see `waymark cluster health`"
+            );
+            return Err(failure(FailureCode::ReplicaBehind, message));
+        }
         let shard = self.serving(hosting)?;
         if to != self.node {
             match timeout_at(deadline, shard.transfer_to(to)).await {
@@ -98,7 +104,9 @@ impl BrokerCore {
                 && !self.consensus.is_misaddressed(**node)
         };
         let fit = location.in_sync.iter().filter(fits);
-        fit.min_by_key(|node| (leads(node), **node)).copied()
+        let drawbacks =
+            |node| (self.consensus.is_slow(node), self.consensus.is_outside_leader_racks(node));
+        fit.min_by_key(|node| (drawbacks(**node), leads(node), **node)).copied()
     }
 
     async fn prefer(&self, shard: ShardId, node: NodeId, deadline: Instant) -> Result<(), Failure> {

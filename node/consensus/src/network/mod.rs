@@ -121,7 +121,7 @@ pub struct HelloAnswer {
 }
 
 /// Node status piggybacked on heartbeats: the clock for retention by age (S18), disk space for
-/// admitting produce requests (S19), and the journal's speed for choosing leaders.
+/// admitting produce requests (S19), and the rest for choosing leaders.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HeartbeatInfo {
     /// Unix time in milliseconds, on the sender's clock.
@@ -132,6 +132,12 @@ pub struct HeartbeatInfo {
     pub journal_is_slow: bool,
     /// Whether another node answers at the address that the sender gives to clients.
     pub is_misaddressed: bool,
+    /// The mean length of the sender's recent syncs or pauses. Older programs send none.
+    pub delay: Option<Duration>,
+    /// Whether the sender is much slower than its peers, or was so lately.
+    pub is_slow: bool,
+    /// Whether the sender's `cluster.leader_racks` leaves its rack out.
+    pub is_outside_leader_racks: bool,
 }
 
 impl HeartbeatInfo {

@@ -339,25 +339,40 @@ pub(super) fn heartbeat_info_to(info: HeartbeatInfo) -> peer::Vitals {
         last_reserve_bytes: disk.critical_free_bytes,
         takes_entries: disk.level != SpaceLevel::Nothing,
     });
-    let HeartbeatInfo { clock_ms, journal_is_slow, is_misaddressed, .. } = info;
-    peer::Vitals { clock_ms, has_room, disk, journal_is_slow, is_misaddressed }
+    peer::Vitals {
+        clock_ms: info.clock_ms,
+        journal_is_slow: info.journal_is_slow,
+        is_misaddressed: info.is_misaddressed,
+        is_slow: info.is_slow,
+        is_outside_leader_racks: info.is_outside_leader_racks,
+        delay_ms: info.delay.map(millis),
+        has_room,
+        disk,
+    }
 }
 
 pub(super) fn heartbeat_info_from(info: peer::Vitals) -> HeartbeatInfo {
-    let peer::Vitals { clock_ms, has_room, disk, journal_is_slow, is_misaddressed } = info;
-    let level = |takes_entries| match (has_room, takes_entries) {
+    let level = |takes_entries| match (info.has_room, takes_entries) {
         (true, _) => SpaceLevel::Records,
         (false, true) => SpaceLevel::Entries,
         (false, false) => SpaceLevel::Nothing,
     };
-    let disk = disk.map(|disk| DiskSpace {
+    let disk = info.disk.map(|disk| DiskSpace {
         level: level(disk.takes_entries),
         folder: disk.folder,
         free_bytes: disk.free_bytes,
         min_free_bytes: disk.reserve_bytes,
         critical_free_bytes: disk.last_reserve_bytes,
     });
-    HeartbeatInfo { clock_ms, disk: disk.map(Arc::new), journal_is_slow, is_misaddressed }
+    HeartbeatInfo {
+        clock_ms: info.clock_ms,
+        journal_is_slow: info.journal_is_slow,
+        is_misaddressed: info.is_misaddressed,
+        is_slow: info.is_slow,
+        is_outside_leader_racks: info.is_outside_leader_racks,
+        delay: info.delay_ms.map(|delay| Duration::from_millis(delay.into())),
+        disk: disk.map(Arc::new),
+    }
 }
 
 pub(super) fn range_to(range: &MissingRange) -> peer::FileRange {

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use futures::future::{BoxFuture, Shared};
 use openraft::Config;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_node_storage::bundles::BundleStore;
 use waymark_node_storage::journal::{Journal, JournalError};
 use waymark_node_storage::shard_store::Store;
 use waymark_proto::ids::NodeId;
 
+use super::delays::Delays;
 use super::diagnostics::Diagnostics;
 use super::disk_identity::DiskIdentity;
 use super::free_space::FreeSpace;
@@ -73,6 +75,9 @@ pub(crate) struct NodeContext {
     pub(crate) bundles: Option<BundleStore>,
     /// When a write last waited for the journal so long that a vote would be late.
     pub(crate) journal_slow_at: Mutex<Option<Instant>>,
+    pub(crate) delays: Mutex<Delays>,
+    /// The note for operators, while this node counts as much slower than its peers.
+    pub(crate) slowness: watch::Sender<Option<Note>>,
     /// The problem, while another node answers at this node's address for clients.
     pub(crate) misaddressed: Mutex<Option<Note>>,
     pub(crate) diagnostics: Diagnostics,
@@ -126,6 +131,8 @@ impl NodeContext {
             peers,
             bundles,
             journal_slow_at: Mutex::default(),
+            delays: Mutex::default(),
+            slowness: watch::Sender::default(),
             misaddressed: Mutex::default(),
             diagnostics: Diagnostics::default(),
             erasures: Mutex::default(),
@@ -160,10 +167,35 @@ impl NodeContext {
 
     /// Returns the status that this node sends with each heartbeat.
     pub(crate) fn heartbeat_info(&self) -> HeartbeatInfo {
-        let clock_ms = self.parts.env.clock.now_ms();
-        let journal_is_slow = self.is_journal_slow(self.node);
-        let is_misaddressed = self.is_misaddressed(self.node);
-        HeartbeatInfo { clock_ms, disk: self.free_space.own(), journal_is_slow, is_misaddressed }
+        let journal_wait = self.diagnostics.journal_wait();
+        HeartbeatInfo {
+            clock_ms: self.parts.env.clock.now_ms(),
+            disk: self.free_space.own(),
+            journal_is_slow: self.is_journal_slow(self.node),
+            is_misaddressed: self.is_misaddressed(self.node),
+            is_slow: self.is_slow(self.node),
+            is_outside_leader_racks: self.is_outside_leader_racks(self.node),
+            delay: Some(self.delays.lock().at_worst(journal_wait)),
+        }
+    }
+
+    /// Returns whether a node is much slower than its peers, or was so lately.
+    pub(crate) fn is_slow(&self, node: NodeId) -> bool {
+        if node != self.node {
+            return self.peers.info(node).is_some_and(|peer| peer.heartbeat.is_slow);
+        }
+        self.slowness.borrow().is_some()
+    }
+
+    /// Returns whether `cluster.leader_racks` leaves a node out. Each node answers for itself, so
+    /// nodes whose settings differ never pass a leadership back and forth.
+    pub(crate) fn is_outside_leader_racks(&self, node: NodeId) -> bool {
+        if node != self.node {
+            let peer = self.peers.info(node);
+            return peer.is_some_and(|peer| peer.heartbeat.is_outside_leader_racks);
+        }
+        let racks = &self.options.cluster.leader_racks;
+        !racks.is_empty() && !racks.contains(&self.own_info().rack)
     }
 
     /// Returns whether another node answers at a node's address for clients.

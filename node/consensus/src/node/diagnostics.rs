@@ -1,8 +1,9 @@
 //! Node-level diagnostics for operators: repair counters, notes, and partition growth rates.
-//! Consensus never depends on them.
+//! Safety never depends on them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -45,6 +46,11 @@ pub(crate) struct Diagnostics {
 }
 
 impl Diagnostics {
+    /// Returns for how long the journal has left its latest probe waiting.
+    pub(crate) fn journal_wait(&self) -> Duration {
+        self.journal_wait.lock().map(|since| since.elapsed()).unwrap_or_default()
+    }
+
     /// Records why this node has no cluster yet.
     pub(crate) fn wait_for_cluster(&self, reason: &str) {
         let mut wait = self.cluster_wait.lock();

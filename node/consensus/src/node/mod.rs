@@ -2,6 +2,7 @@
 //! to a shard's leader wherever that is.
 
 pub(crate) mod context;
+pub(crate) mod delays;
 pub(crate) mod diagnostics;
 pub(crate) mod disk_identity;
 pub(crate) mod erase;

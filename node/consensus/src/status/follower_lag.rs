@@ -20,7 +20,7 @@ impl Consensus {
     }
 
     /// Returns the voting followers that are in sync and have answered within an election timeout.
-    /// The list is empty unless this node leads. It has no follower whose journal is slow.
+    /// The list is empty unless this node leads. It has no slow follower.
     #[must_use]
     pub fn live_followers(&self, shard: &Shard) -> Vec<ReplicaId> {
         let (applied, progress) = (shard.applied_index().unwrap_or(0), shard.progress());
@@ -30,7 +30,8 @@ impl Consensus {
             let silence = metrics.heartbeat.as_ref()?.get(&RaftNode(replica))?.as_ref()?.elapsed();
             (matched? + IN_SYNC >= applied && silence <= self.election_timeout()).then_some(replica)
         });
-        live.filter(|replica| !self.context.is_journal_slow(replica.node)).collect()
+        let is_slow = |node| self.context.is_journal_slow(node) || self.context.is_slow(node);
+        live.filter(|replica| !is_slow(replica.node)).collect()
     }
 
     /// Waits until the local replica has applied everything that was committed before the call.

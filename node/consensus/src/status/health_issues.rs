@@ -91,6 +91,7 @@ pub(super) fn notes(context: &NodeContext) -> Vec<Note> {
     let mut notes: Vec<_> = context.diagnostics.notes.lock().values().flatten().cloned().collect();
     notes.extend_from_slice(&context.options.notes);
     notes.extend(node_condition::notes(context));
+    notes.extend(context.slowness.borrow().clone());
     notes.extend(context.parts.store.probe_failure().map(|reason| Note {
         subject: format!("file system of node {}", context.node),
         message: format!("store.refer_bytes has no effect, so records are written twice: {reason}"),

@@ -26,7 +26,7 @@ impl Consensus {
     /// Returns for how long the journal has left a write waiting. It rises while a sync hangs.
     #[must_use]
     pub fn journal_wait(&self) -> Duration {
-        journal_wait(&self.context)
+        self.context.diagnostics.journal_wait()
     }
 
     /// Returns for how long this node's disk has hung, if it counts as hung.
@@ -51,16 +51,24 @@ impl Consensus {
     pub fn is_misaddressed(&self, node: NodeId) -> bool {
         self.context.is_misaddressed(node)
     }
-}
 
-fn journal_wait(context: &NodeContext) -> Duration {
-    context.diagnostics.journal_wait.lock().map(|since| since.elapsed()).unwrap_or_default()
+    /// Returns whether a node is much slower than its peers, or was so lately.
+    #[must_use]
+    pub fn is_slow(&self, node: NodeId) -> bool {
+        self.context.is_slow(node)
+    }
+
+    /// Returns whether a node says that `cluster.leader_racks` leaves it out.
+    #[must_use]
+    pub fn is_outside_leader_racks(&self, node: NodeId) -> bool {
+        self.context.is_outside_leader_racks(node)
+    }
 }
 
 /// A disk counts as hung from the time at which its leaders give up (S4).
 pub(super) fn disk_hang(context: &NodeContext) -> Option<Duration> {
     let limit = SHORTEST_HANG.max(2 * context.options.settings.election_max);
-    Some(journal_wait(context)).filter(|wait| *wait >= limit)
+    Some(context.diagnostics.journal_wait()).filter(|wait| *wait >= limit)
 }
 
 /// Returns the shards whose log is as a restore leaves it: empty, and ending with its members.

@@ -1,7 +1,7 @@
-//! Transfers leadership: back to the catalog's preferred node after a failover (S13), and
-//! immediately away from a node that is drained or leaves (S28), whose disk fills up (S19), or at
-//! whose address clients reach another node. Never forces a transfer: the target must be alive and
-//! caught up.
+//! Transfers leadership: back to the catalog's preferred node after a failover (S13), into
+//! `cluster.leader_racks`, and immediately away from a node that is drained or leaves (S28), whose
+//! disk fills up (S19), that is much slower than its peers, or at whose address clients reach
+//! another node. Never forces a transfer: the target must be alive and caught up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub(crate) async fn balance(context: &NodeContext) {
     loop {
         until_due(context).await;
         let shards = context.replicas.all();
-        if must_not_lead(context) {
+        if is_urgent(context) {
             join_all(shards.iter().map(|shard| move_leader(context, shard))).await;
         } else if !is_too_slow(context, context.node) {
             for shard in &shards {
@@ -38,7 +38,8 @@ pub(crate) async fn balance(context: &NodeContext) {
 
 /// On saturated disks a transfer outlasts its election, and the shard has no leader for seconds.
 fn is_too_slow(context: &NodeContext, node: NodeId) -> bool {
-    context.is_journal_slow(node) && !mutants::planted!("balance-on-saturated-disks")
+    context.is_slow(node)
+        || (context.is_journal_slow(node) && !mutants::planted!("balance-on-saturated-disks"))
 }
 
 fn is_active(context: &NodeContext, node: NodeId) -> bool {
@@ -55,17 +56,24 @@ fn must_not_lead(context: &NodeContext) -> bool {
         || !may_serve_clients(context, context.node)
 }
 
-/// Waits for the next round. It comes at once, and then often, when this node must not lead.
+fn is_urgent(context: &NodeContext) -> bool {
+    must_not_lead(context)
+        || (context.is_slow(context.node) && !mutants::planted!("slow-node-leads"))
+}
+
+/// Waits for the next round. It comes at once, and then often, when the transfers are urgent.
 async fn until_due(context: &NodeContext) {
     let settings = &context.options.settings;
-    if must_not_lead(context) {
+    if is_urgent(context) {
         return sleep(settings.heartbeat).await;
     }
     let mut disk = context.free_space.watch_own();
     let is_low = |disk: &Option<Arc<DiskSpace>>| {
         disk.as_ref().is_some_and(|disk| disk.level != SpaceLevel::Records)
     };
+    let mut slowness = context.slowness.subscribe();
     tokio::select! {
+        _ = slowness.changed() => {}
         _ = disk.wait_for(is_low) => {}
         () = context.directory().changed() => {}
         () = sleep(settings.balance_interval) => {}
@@ -87,33 +95,67 @@ async fn transfer(shard: &Shard, to: NodeId) {
     }
 }
 
-/// Picks a transfer target: the preferred node or, if this node must not lead, any other.
+/// Picks a transfer target: the preferred node or, if this node should not lead, the best other.
 fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
     if context.free_space.own_level() == SpaceLevel::Nothing && !others_suffice(context, shard) {
         return None;
     }
+    let settings = &context.options.settings;
+    // A process that pauses looks at its followers before it has read their latest answers.
+    let silence = if context.is_slow(context.node) {
+        settings.election_max * 2
+    } else {
+        settings.heartbeat * 3
+    };
     let fits = |node: &NodeId| {
         *node != context.node
             && context.free_space.level_of(*node) == SpaceLevel::Records
-            && is_level(shard, *node, context.options.settings.heartbeat)
+            && is_level(shard, *node, silence)
     };
     let leaving =
         context.replicas.read_catalog(|it| Some(it.move_of(shard.id())?.removing.clone()));
     let leaving = leaving.unwrap_or_default();
     let should_lead = |node: &NodeId| may_serve_clients(context, *node) && !leaving.contains(node);
-    let preferred = preferred(context, shard.id()).filter(fits).filter(should_lead);
-    let preferred = preferred.filter(|node| !is_too_slow(context, *node));
-    if preferred.is_some() || !must_not_lead(context) {
-        return preferred;
-    }
+    let is_sound = |node: &NodeId| should_lead(node) && !is_too_slow(context, *node);
+    let preferred =
+        preferred(context, shard.id()).filter(|node| suits_racks(context, shard, *node));
     let mut others: Vec<NodeId> =
         shard.progress().into_iter().map(|(id, _)| id.node).filter(fits).collect();
     // Each shard begins with another follower, so that the leaderships spread.
     let turn = shard.id().0 as usize % others.len().max(1);
     others.rotate_left(turn);
-    others.sort_by_key(|node| is_too_slow(context, *node));
-    let is_full = context.free_space.own_level() != SpaceLevel::Records;
-    others.iter().copied().find(should_lead).or(others.first().copied().filter(|_| is_full))
+    let is_outside = |node| context.is_outside_leader_racks(node);
+    others.sort_by_key(|node| {
+        (is_too_slow(context, *node), preferred != Some(*node), is_outside(*node))
+    });
+    if must_not_lead(context) {
+        let is_full = context.free_space.own_level() != SpaceLevel::Records;
+        return others
+            .iter()
+            .copied()
+            .find(should_lead)
+            .or(others.first().copied().filter(|_| is_full));
+    }
+    let best = others.into_iter().find(is_sound)?;
+    let is_better = if context.is_slow(context.node) {
+        // If every commit needs this node anyway, an election would only add an outage.
+        others_suffice(context, shard)
+    } else {
+        let is_nearer = is_outside(context.node) && !is_outside(best);
+        preferred == Some(best) || (is_nearer && preferred != Some(context.node))
+    };
+    is_better.then_some(best)
+}
+
+/// Returns whether a preferred leader counts in spite of `cluster.leader_racks`. The catalog names
+/// a better one only while its balance runs.
+fn suits_racks(context: &NodeContext, shard: &Shard, preferred: NodeId) -> bool {
+    let is_outside = |node| context.is_outside_leader_racks(node);
+    let is_pinned = || context.replicas.read_catalog(|catalog| Some(catalog.is_pinned(shard.id())));
+    !is_outside(preferred)
+        || shard.voters().into_iter().flatten().all(is_outside)
+        || is_pinned() == Some(true)
+        || mutants::planted!("leader-racks-ignored")
 }
 
 /// Returns whether the other nodes form a majority without this one, which would reject the next
@@ -136,9 +178,9 @@ fn preferred(context: &NodeContext, shard: ShardId) -> Option<NodeId> {
     })
 }
 
-/// Returns whether the target has responded within three `heartbeat` intervals and lags only
-/// slightly. The target receives the remaining entries while proposals are paused.
-fn is_level(shard: &Shard, node: NodeId, heartbeat: Duration) -> bool {
+/// Returns whether the target has responded within `silence` and lags only slightly. The target
+/// receives the remaining entries while proposals are paused.
+fn is_level(shard: &Shard, node: NodeId, silence: Duration) -> bool {
     let metrics = shard.core.raft.metrics();
     let metrics = metrics.borrow_watched();
     let Some(replication) = &metrics.replication else { return false };
@@ -148,7 +190,7 @@ fn is_level(shard: &Shard, node: NodeId, heartbeat: Duration) -> bool {
     let last = metrics.last_log_index.unwrap_or(0);
     let close = matched.is_some_and(|entry| entry.index + 1000 >= last);
     let acked = metrics.heartbeat.as_ref().and_then(|all| all.get(id)).and_then(Option::as_ref);
-    close && acked.is_some_and(|at| at.elapsed() < heartbeat * 3)
+    close && acked.is_some_and(|at| at.elapsed() < silence)
 }
 
 impl Consensus {
@@ -160,10 +202,14 @@ impl Consensus {
     }
 }
 
-/// Returns the most up-to-date follower. Among equals, one whose journal is not slow wins.
+/// Returns the most up-to-date follower. Among equals, one that is not slow wins, and then one in
+/// `cluster.leader_racks`.
 pub(super) fn best_follower(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
     let followers = shard.progress().into_iter().map(|(id, matched)| (id.node, matched));
-    let best = followers.max_by_key(|(node, matched)| (*matched, !context.is_journal_slow(*node)));
+    let best = followers.max_by_key(|(node, matched)| {
+        let is_slow = context.is_journal_slow(*node) || context.is_slow(*node);
+        (*matched, !is_slow, !context.is_outside_leader_racks(*node))
+    });
     best.map(|(node, _)| node)
 }
 

@@ -13,5 +13,6 @@ pub(crate) mod raft_config;
 mod removed_disk;
 pub(crate) mod replica_supervisor;
 mod replica_task;
+pub(crate) mod slow_node;
 pub(crate) mod stall_detector;
 pub(crate) mod usage_meter;

@@ -30,6 +30,11 @@ static REVERSIONS: Family = counter(
     "Followers of shards led here that had lost entries which they had acknowledged.",
 );
 
+static SLOW: Family = gauge(
+    "node_slow",
+    "1 while this node leaves its leaderships to others, because it has been much slower than its peers.",
+);
+
 static MOVES: Family = gauge("replica_moves", "Moves of replicas that run in the cluster.");
 static STALLED_MOVES: Family =
     gauge("replica_moves_stalled", "Moves in the cluster that have made no progress for a minute.");
@@ -57,6 +62,7 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     }
     page.counter(&REPLACED, scrape.sources.consensus.replaced())?;
     page.counter(&REVERSIONS, scrape.sources.consensus.reversions())?;
+    page.gauge(&SLOW, u64::from(scrape.sources.consensus.is_slow(scrape.sources.node)))?;
     let moves = scrape.sources.broker.move_stats();
     page.gauge(&MOVES, moves.running as u64)?;
     page.gauge(&STALLED_MOVES, moves.stalled as u64)?;

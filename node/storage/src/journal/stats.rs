@@ -1,4 +1,4 @@
-//! Counters of the journal. They are only reported and never affect its behaviour.
+//! Counters of the journal. They never affect its behaviour.
 
 use std::time::Duration;
 

@@ -92,6 +92,10 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
         ],
     ),
     (
+        "waymark_node_consensus::supervisor::slow_node",
+        &[expected("much slower than its peers", SLOW, "a disk is slow, or a process pauses")],
+    ),
+    (
         "waymark_node_consensus::supervisor::stall_detector",
         &[expected("the journal stalls", SLOW, "disks are slow")],
     ),

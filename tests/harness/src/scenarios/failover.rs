@@ -38,6 +38,8 @@ const BALANCED: Duration = Duration::from_millis(2_500);
 const NOTICED: Duration = Duration::from_secs(1);
 /// The time in which a node restarts and catches up on a saturated disk.
 const CAUGHT_UP: Duration = Duration::from_secs(8);
+/// The time in which a node that was slow gets its leaderships back.
+const WELL_AGAIN: Duration = Duration::from_secs(13);
 /// Several election timeouts, but less than a leader with a hung disk waits for slow followers.
 const ALL_SLOW: Duration = Duration::from_secs(5);
 const FLAPS: usize = 8;
@@ -85,7 +87,7 @@ fn flap(sim: &mut SimRun) -> Result<(), Broken> {
 /// Most syncs take longer than an election timeout.
 fn slow_down_all_disks(sim: &mut SimRun) -> Result<(), Broken> {
     sim.wait_until_whole()?;
-    sim.hosts.run_for(CAUGHT_UP)?;
+    sim.hosts.run_for(WELL_AGAIN)?;
     let changes =
         |sim: &SimRun| ["leader-elected", "leader-lost-quorum"].map(|it| sim.counters.of(it));
     let before = changes(sim);
@@ -125,7 +127,7 @@ fn return_to_saturated_disks(sim: &mut SimRun, node: u32) -> Result<(), Broken> 
     sim.hosts.wait_until(CAUGHT_UP, why, || sim.counters.of("leader-handed-over") > before)
 }
 
-fn set_all_disks(sim: &mut SimRun, condition: DiskCondition) {
+pub(super) fn set_all_disks(sim: &mut SimRun, condition: DiskCondition) {
     for node in sim.hosts.nodes().collect::<Vec<u32>>() {
         sim.hosts.set_disk(node, condition);
     }

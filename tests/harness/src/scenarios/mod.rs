@@ -19,6 +19,7 @@ mod journal_references;
 mod kafka;
 mod late_commits;
 pub(crate) mod late_retries;
+mod leader_placement;
 pub(crate) mod lost_writes;
 mod mirror;
 mod old_password;

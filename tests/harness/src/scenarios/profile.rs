@@ -60,6 +60,8 @@ profiles! {
     TopicChurn = super::topic_churn::SCENARIO,
     LeaderReplaced = super::replaced_leaders::SCENARIO,
     Failover = super::failover::SCENARIO,
+    SlowNode = super::leader_placement::SLOW_NODE,
+    LeaderRacks = super::leader_placement::LEADER_RACKS,
     AddressesExchanged = super::exchanged_addresses::SCENARIO,
     WrongClock = super::wrong_clock::SCENARIO,
     KafkaClients = super::kafka::mixed_clients::CLIENTS,

@@ -139,6 +139,11 @@ impl SimCluster {
         Self { needs: Needs { racks: true, ..self.needs }, ..self }
     }
 
+    /// Like [`Self::with_racks`], and keeps leaders out of `rack-1`.
+    pub(crate) fn with_leader_racks(self) -> Self {
+        Self { needs: Needs { leader_racks: true, ..self.needs }, ..self }.with_racks()
+    }
+
     /// Sets all clocks to the true time.
     #[must_use]
     pub fn with_true_clocks(self) -> Self {

@@ -38,6 +38,8 @@ pub(super) struct Needs {
     pub(super) acls: bool,
     /// The nodes are in three racks.
     pub(super) racks: bool,
+    /// Only the second and the third rack should lead.
+    pub(super) leader_racks: bool,
     pub(super) bucket: Option<BucketNeeds>,
     pub(super) elasticity: Elasticity,
 }
@@ -111,6 +113,9 @@ fn within_ranges(start: &NodeStart, seed: u64, needs: Needs) -> BTreeMap<&'stati
     }
     if needs.elasticity.replaces {
         drawn.insert("cluster.replace_after", "6 s".to_owned());
+    }
+    if needs.leader_racks {
+        drawn.insert("cluster.leader_racks", format!("{:?}", [2, 3].map(rack_of)));
     }
     if needs.short_memory {
         drawn.insert("broker.producer_idle", FORGOTTEN_AFTER.to_owned());
@@ -203,6 +208,7 @@ mod tests {
                 references: seed % 3 == 1,
                 acls: seed % 5 == 0,
                 racks: seed % 2 == 0,
+                leader_racks: seed % 4 == 0,
                 bucket: (seed % 3 == 0).then_some(BucketNeeds::Drawn),
                 elasticity: Elasticity { seeds: seed % 7 == 0, ..Elasticity::default() },
             };
