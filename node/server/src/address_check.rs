@@ -100,7 +100,8 @@ impl AddressCheck {
         let mut known = consensus.cluster_id();
         let cluster = known.wait_for(Option::is_some).await.ok().and_then(|cluster| *cluster);
         let Some(cluster) = cluster else { return };
-        join_all(self.addresses.iter().map(|it| self.watch(it, cluster, &consensus))).await;
+        join_all(self.addresses.iter().map(|checked| self.watch(checked, cluster, &consensus)))
+            .await;
     }
 
     async fn watch(&self, checked: &CheckedAddress, cluster: ClusterId, consensus: &Consensus) {

@@ -74,9 +74,11 @@ impl BrokerCore {
         let mut unfinished = BTreeSet::new();
         for shard in self.consensus.shards() {
             shard.read(|state| {
-                for it in state.unfinished_transactions().filter_map(|(_, it)| it.unfinished()) {
-                    self.transactions_seen.of(shard.id(), it);
-                    unfinished.insert((shard.id(), it.producer.id));
+                for transaction in
+                    state.unfinished_transactions().filter_map(|(_, id)| id.unfinished())
+                {
+                    self.transactions_seen.of(shard.id(), transaction);
+                    unfinished.insert((shard.id(), transaction.producer.id));
                 }
             });
         }

@@ -10,7 +10,7 @@ use waymark_proto::peer;
 
 use super::pull::part_of;
 use super::service::job;
-use super::{entries, node_report, outcome, positions, replica_status, wire};
+use super::{entries, heartbeat_info, node_report, outcome, positions, replica_status, wire};
 
 /// Decodes a message and converts it to our own type.
 fn read<M: Message + Default, T>(bytes: &[u8], made: impl Fn(M) -> T) {
@@ -51,7 +51,7 @@ fn no_answer_of_a_peer_makes_a_node_panic() {
         read(bytes, super::bucket::probe_from);
         read(bytes, entries::response_from);
         read(bytes, outcome::propose_from);
-        read(bytes, wire::heartbeat_info_from);
+        read(bytes, heartbeat_info::decode);
         read::<peer::PullChunk, _>(bytes, |chunk| part_of(&missing, &chunk));
     });
 }

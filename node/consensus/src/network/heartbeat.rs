@@ -19,7 +19,7 @@ use waymark_proto::peer::heartbeat_answer::Kind;
 use super::append::no_room_for;
 use super::error::{AppendError, HeartbeatError};
 use super::link::{Beat, HeartbeatAnswer, Link};
-use super::{PeerHandler, wire};
+use super::{PeerHandler, heartbeat_info, wire};
 
 /// Maximum heartbeats per call. The excess goes into another call.
 const MOST_ITEMS: usize = 1024;
@@ -70,7 +70,7 @@ async fn send(link: Arc<Link>, batch: Vec<Beat>) {
     let request = peer::HeartbeatsRequest {
         items,
         deadline_ms: wire::millis(within),
-        vitals: link.shared.heartbeat_info().map(wire::heartbeat_info_to),
+        vitals: link.shared.heartbeat_info().map(heartbeat_info::encode),
     };
     let exchange = async {
         let mut client = link.client(false)?;
@@ -78,7 +78,7 @@ async fn send(link: Arc<Link>, batch: Vec<Beat>) {
         let mut answers = answers?.into_inner();
         while let Some(part) = answers.message().await? {
             if let (Some(info), Some(host)) = (part.vitals, link.shared.host()) {
-                host.update_peer(link.node, wire::heartbeat_info_from(info));
+                host.update_peer(link.node, heartbeat_info::decode(info));
             }
             for answer in part.answers {
                 deliver(answer, &mut waiting);
@@ -118,9 +118,9 @@ pub(super) fn serve(
     let within = Duration::from_millis(u64::from(request.deadline_ms));
     let deadline = Instant::now() + within;
     if let Some(info) = request.vitals {
-        host.update_peer(from, wire::heartbeat_info_from(info));
+        host.update_peer(from, heartbeat_info::decode(info));
     }
-    let info = wire::heartbeat_info_to(host.heartbeat_info());
+    let info = heartbeat_info::encode(host.heartbeat_info());
     let answers: FuturesUnordered<_> = (0..)
         .zip(request.items)
         .map(|(item, heartbeat)| {

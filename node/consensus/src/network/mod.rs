@@ -50,6 +50,7 @@ mod error;
 #[cfg(test)]
 mod fuzz;
 mod heartbeat;
+mod heartbeat_info;
 mod joining;
 mod leader_probe;
 mod link;
@@ -120,37 +121,10 @@ pub struct HelloAnswer {
     pub journal: Option<u64>,
 }
 
-/// Node status piggybacked on heartbeats: the clock for retention by age (S18), disk space for
-/// admitting produce requests (S19), and the rest for choosing leaders.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct HeartbeatInfo {
-    /// Unix time in milliseconds, on the sender's clock.
-    pub clock_ms: i64,
-    /// The sender's disk space, or `None` before its first measurement.
-    pub disk: Option<Arc<DiskSpace>>,
-    /// Whether the sender's journal has lately been too slow for an election.
-    pub journal_is_slow: bool,
-    /// Whether another node answers at the address that the sender gives to clients.
-    pub is_misaddressed: bool,
-    /// The mean length of the sender's recent syncs or pauses. Older programs send none.
-    pub delay: Option<Duration>,
-    /// Whether the sender is much slower than its peers, or was so lately.
-    pub is_slow: bool,
-    /// Whether the sender's `cluster.leader_racks` leaves its rack out.
-    pub is_outside_leader_racks: bool,
-}
-
-impl HeartbeatInfo {
-    /// Returns the space level of the sender's disk.
-    #[must_use]
-    pub fn level(&self) -> SpaceLevel {
-        self.disk.as_ref().map_or(SpaceLevel::Records, |disk| disk.level)
-    }
-}
-
 pub use bucket::{BucketFault, BucketProbe, BucketReport, BucketStep};
 pub use entries::{EntriesRequest, EntriesResponse};
 pub use erase::{EraseRequest, ErasedShard};
+pub use heartbeat_info::HeartbeatInfo;
 pub use positions::{MOST_POSITIONS, OffsetStatus, RemovalForecast};
 pub use replica_status::{DigestError, ReplicaStatus, ReplicaStatusRequest};
 pub use report_types::{

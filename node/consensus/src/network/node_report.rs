@@ -14,7 +14,7 @@ use super::report_types::{
     ReplicaCondition, ReplicaUsage, StatusRequest, TierStatus,
 };
 use super::wire::{self, Malformed};
-use super::{HeartbeatInfo, Network, PeerError, bucket};
+use super::{HeartbeatInfo, Network, PeerError, bucket, heartbeat_info};
 use crate::raft::proposal::ProposeError;
 use crate::raft::types::{from_raft_log_id, to_raft_log_id};
 
@@ -37,7 +37,7 @@ impl Network {
             })
             .await?;
         if let (Some(info), Some(host)) = (answer.vitals.take(), self.links.shared.host()) {
-            host.update_peer(node, wire::heartbeat_info_from(info));
+            host.update_peer(node, heartbeat_info::decode(info));
         }
         response_from(answer).map_err(PeerError::malformed(node))
     }
@@ -118,7 +118,7 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         version: report.version,
         led: report.led.into_iter().map(led).collect(),
         stands: report.statuses.into_iter().map(status_to).collect(),
-        vitals: Some(wire::heartbeat_info_to(info)),
+        vitals: Some(heartbeat_info::encode(info)),
         troubles: report.issues.into_iter().map(issue).collect(),
         catching: report.catching.into_iter().map(catching).collect(),
         fate: report.condition.map(convert),

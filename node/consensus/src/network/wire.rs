@@ -2,7 +2,6 @@
 //! explicit, so that the wire format and the library stay independent. Payloads are shared, never
 //! copied, in both directions. Never sends anything.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::EntryPayload;
@@ -16,8 +15,6 @@ use waymark_node_storage::shard_store::MissingRange;
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition};
 use waymark_proto::peer;
 
-use super::HeartbeatInfo;
-use super::disk_space::{DiskSpace, SpaceLevel};
 use super::raft_rpc::VoteKind;
 use crate::raft::membership::{decode_membership, encode_membership};
 use crate::raft::types::{
@@ -328,51 +325,6 @@ pub fn transfer_response_from(
             actual: pair.actual.map(log_id_from).transpose()?,
         }),
     })
-}
-
-pub(super) fn heartbeat_info_to(info: HeartbeatInfo) -> peer::Vitals {
-    let has_room = info.level() == SpaceLevel::Records;
-    let disk = info.disk.map(|disk| peer::DiskRoom {
-        folder: disk.folder.clone(),
-        free_bytes: disk.free_bytes,
-        reserve_bytes: disk.min_free_bytes,
-        last_reserve_bytes: disk.critical_free_bytes,
-        takes_entries: disk.level != SpaceLevel::Nothing,
-    });
-    peer::Vitals {
-        clock_ms: info.clock_ms,
-        journal_is_slow: info.journal_is_slow,
-        is_misaddressed: info.is_misaddressed,
-        is_slow: info.is_slow,
-        is_outside_leader_racks: info.is_outside_leader_racks,
-        delay_ms: info.delay.map(millis),
-        has_room,
-        disk,
-    }
-}
-
-pub(super) fn heartbeat_info_from(info: peer::Vitals) -> HeartbeatInfo {
-    let level = |takes_entries| match (info.has_room, takes_entries) {
-        (true, _) => SpaceLevel::Records,
-        (false, true) => SpaceLevel::Entries,
-        (false, false) => SpaceLevel::Nothing,
-    };
-    let disk = info.disk.map(|disk| DiskSpace {
-        level: level(disk.takes_entries),
-        folder: disk.folder,
-        free_bytes: disk.free_bytes,
-        min_free_bytes: disk.reserve_bytes,
-        critical_free_bytes: disk.last_reserve_bytes,
-    });
-    HeartbeatInfo {
-        clock_ms: info.clock_ms,
-        journal_is_slow: info.journal_is_slow,
-        is_misaddressed: info.is_misaddressed,
-        is_slow: info.is_slow,
-        is_outside_leader_racks: info.is_outside_leader_racks,
-        delay: info.delay_ms.map(|delay| Duration::from_millis(delay.into())),
-        disk: disk.map(Arc::new),
-    }
 }
 
 pub(super) fn range_to(range: &MissingRange) -> peer::FileRange {

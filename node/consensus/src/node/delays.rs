@@ -26,18 +26,18 @@ pub(crate) struct Sample {
 
 /// The part of a machine that delays its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub(crate) enum DelayCause {
     Processor,
     Disk,
 }
 
 impl Sample {
     /// Returns the length of its delays times the time that they have filled, in seconds.
-    fn weight(&self, cause: Cause) -> f64 {
+    fn weight(&self, cause: DelayCause) -> f64 {
         let square = |time: Duration| time.as_secs_f64() * time.as_secs_f64();
         match cause {
-            Cause::Processor => square(self.pause),
-            Cause::Disk => square(self.sync_time) / f64::from(self.syncs.max(1)),
+            DelayCause::Processor => square(self.pause),
+            DelayCause::Disk => square(self.sync_time) / f64::from(self.syncs.max(1)),
         }
     }
 }
@@ -55,25 +55,29 @@ impl Delays {
     }
 
     /// Returns the mean delay without outliers, and its cause. A node judges itself by this.
-    pub(crate) fn at_best(&self) -> (Duration, Cause) {
-        let [pauses, syncs] = [Cause::Processor, Cause::Disk].map(|cause| {
+    pub(crate) fn at_best(&self) -> (Duration, DelayCause) {
+        let [pauses, syncs] = [DelayCause::Processor, DelayCause::Disk].map(|cause| {
             let mut weights: Vec<f64> = self.weights(cause).collect();
             weights.sort_unstable_by(f64::total_cmp);
             self.mean(weights.iter().rev().skip(OUTLIERS).sum())
         });
         // A pause also lengthens the sync that it interrupts.
-        (pauses.max(syncs), if syncs / 4 > pauses { Cause::Disk } else { Cause::Processor })
+        (
+            pauses.max(syncs),
+            if syncs / 4 > pauses { DelayCause::Disk } else { DelayCause::Processor },
+        )
     }
 
     /// Returns the mean delay with outliers and the sync that has not ended. Peers compare
     /// themselves with this.
     pub(crate) fn at_worst(&self, journal_wait: Duration) -> Duration {
         let unfinished = Sample { sync_time: journal_wait, ..Sample::default() };
-        let syncs = self.weights(Cause::Disk).sum::<f64>() + unfinished.weight(Cause::Disk);
-        self.mean(syncs.max(self.weights(Cause::Processor).sum()))
+        let syncs =
+            self.weights(DelayCause::Disk).sum::<f64>() + unfinished.weight(DelayCause::Disk);
+        self.mean(syncs.max(self.weights(DelayCause::Processor).sum()))
     }
 
-    fn weights(&self, cause: Cause) -> impl Iterator<Item = f64> {
+    fn weights(&self, cause: DelayCause) -> impl Iterator<Item = f64> {
         self.0.iter().map(move |sample| sample.weight(cause))
     }
 
@@ -98,8 +102,8 @@ mod tests {
 
     #[test]
     fn repeated_delays_count_with_their_cause() {
-        assert_eq!(delays(&[PAUSE; 4]).at_best(), (SECOND / 4, Cause::Processor));
-        assert_eq!(delays(&[SLOW_SYNC; 4]).at_best(), (SECOND / 2, Cause::Disk));
+        assert_eq!(delays(&[PAUSE; 4]).at_best(), (SECOND / 4, DelayCause::Processor));
+        assert_eq!(delays(&[SLOW_SYNC; 4]).at_best(), (SECOND / 2, DelayCause::Disk));
     }
 
     #[test]

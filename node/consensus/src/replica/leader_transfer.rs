@@ -12,6 +12,7 @@ use waymark_node_base::coverage_marks::mark;
 use waymark_proto::ids::{NodeId, ReplicaId};
 
 use super::shard::{ReplicaCore, Shard};
+use super::succession::STILL_NAMED;
 use crate::raft::observer::Leadership;
 use crate::raft::proposal::ProposeError;
 use crate::raft::types::RaftNode;
@@ -20,9 +21,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum lag of the target, in entries, at which proposals are paused for it. Allows for the
 /// entries in flight under load.
 const ON_THE_WAY: u64 = 256;
-/// How long clients may still take a replica for the leader after it has handed over. A node
-/// without a replica learns of the next one within a second.
-pub(super) const STILL_NAMED: Duration = Duration::from_secs(3);
 /// How long after the start of a move requests wait for its end. They hold up their connections.
 const SUCCESSOR_AWAITED: Duration = Duration::from_secs(1);
 
@@ -82,7 +80,7 @@ impl Shard {
         tracing::info!(shard = %self.id(), to = %to, "transferring the leadership");
         *core.handed_over_at.lock() = Some(Instant::now());
         let term = self.leadership().term;
-        core.succession.send_modify(|it| it.begin(term));
+        core.succession.send_modify(|succession| succession.begin(term));
         let asked = core.raft.trigger().transfer_leader(RaftNode(to)).await;
         asked.map_err(|_| ProposeError::NotHere(self.id()))?;
         let mut leadership = core.leadership.subscribe();

@@ -2,6 +2,8 @@
 //! the successor only after it has synced two votes, which is late on a slow disk. Never names a
 //! replica that has not won its election.
 
+use std::time::Duration;
+
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use openraft::raft::{
@@ -13,11 +15,14 @@ use tokio::time::Instant;
 use waymark_macros::async_impl;
 use waymark_proto::ids::NodeId;
 
-use super::leader_transfer::STILL_NAMED;
 use crate::network::{RaftRpc, ReplicaStopped, VoteKind};
 use crate::raft::observer::Leadership;
 use crate::raft::state_machine::Raft;
 use crate::raft::types::{C, Snapshot, Vote};
+
+/// How long clients may still take a replica for the leader after it has handed over. A node
+/// without a replica learns of the next one within a second.
+pub(super) const STILL_NAMED: Duration = Duration::from_secs(3);
 
 /// The last planned move that a replica has heard of.
 #[derive(Debug, Clone, Copy, Default)]
@@ -71,7 +76,7 @@ impl RaftRpc for WatchedRaft {
     ) -> BoxStream<'static, Result<AppendResult<C>, ReplicaStopped>> {
         let succession = self.succession.clone();
         let watched = requests.inspect(move |request| {
-            succession.send_if_modified(|it| it.note_leader(&request.vote));
+            succession.send_if_modified(|known| known.note_leader(&request.vote));
         });
         RaftRpc::stream_append(&self.raft, watched.boxed())
     }
@@ -80,7 +85,7 @@ impl RaftRpc for WatchedRaft {
         &self,
         request: AppendEntriesRequest<C>,
     ) -> Result<AppendResult<C>, ReplicaStopped> {
-        self.succession.send_if_modified(|it| it.note_leader(&request.vote));
+        self.succession.send_if_modified(|known| known.note_leader(&request.vote));
         RaftRpc::append_entries(&self.raft, request).await
     }
 
@@ -96,7 +101,7 @@ impl RaftRpc for WatchedRaft {
         &self,
         request: TransferLeaderRequest<C>,
     ) -> Result<TransferLeaderResponse<C>, ReplicaStopped> {
-        self.succession.send_modify(|it| it.begin(request.from_leader().leader_id.term));
+        self.succession.send_modify(|known| known.begin(request.from_leader().leader_id.term));
         RaftRpc::transfer_leader(&self.raft, request).await
     }
 

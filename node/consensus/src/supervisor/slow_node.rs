@@ -12,7 +12,7 @@ use waymark_proto::ids::NodeId;
 
 use crate::network::Note;
 use crate::node::context::NodeContext;
-use crate::node::delays::{Cause, SAMPLE_INTERVAL, Sample};
+use crate::node::delays::{DelayCause, SAMPLE_INTERVAL, Sample};
 use crate::node::peers::PeerInfo;
 
 /// A shorter delay is not worth a change of leaders.
@@ -28,7 +28,8 @@ const MOST_BACKOFF: u32 = 16;
 
 /// Samples this node's delays and publishes the verdict, forever.
 pub(crate) async fn compare_with_peers(context: &NodeContext) {
-    let mut verdict = Verdict::new(context.options.settings.balance_interval * WELL_FOR_INTERVALS);
+    let mut verdict =
+        SlownessVerdict::new(context.options.settings.balance_interval * WELL_FOR_INTERVALS);
     loop {
         let sample = next_sample(context).await;
         context.delays.lock().record(sample);
@@ -66,10 +67,10 @@ async fn next_sample(context: &NodeContext) -> Sample {
     }
 }
 
-fn note(node: NodeId, cause: Cause, well_for: Duration) -> Note {
+fn note(node: NodeId, cause: DelayCause, well_for: Duration) -> Note {
     let (symptom, cure) = match cause {
-        Cause::Disk => ("its syncs take long", "Check its disk, and what else uses that"),
-        Cause::Processor => (
+        DelayCause::Disk => ("its syncs take long", "Check its disk, and what else uses that"),
+        DelayCause::Processor => (
             "its process is often held up",
             "Check its machine for other load, swapping and a limit on processor time",
         ),
@@ -85,7 +86,7 @@ fn note(node: NodeId, cause: Cause, well_for: Duration) -> Note {
 
 /// Whether this node counts as slow, and the history on which that depends.
 #[derive(Debug)]
-struct Verdict {
+struct SlownessVerdict {
     is_slow: bool,
     /// Since when the node's delay has been long, whatever that of its peers.
     delayed_since: Option<Instant>,
@@ -96,7 +97,7 @@ struct Verdict {
     first_well_for: Duration,
 }
 
-impl Verdict {
+impl SlownessVerdict {
     fn new(well_for: Duration) -> Self {
         Self {
             is_slow: false,
@@ -159,7 +160,7 @@ mod tests {
     }
 
     fn is_slow(delay_ms: u64, peers: &[(NodeId, PeerInfo)]) -> bool {
-        let mut verdict = Verdict::new(WELL_FOR);
+        let mut verdict = SlownessVerdict::new(WELL_FOR);
         verdict.update(Duration::from_millis(delay_ms), peers);
         verdict.is_slow
     }
@@ -184,7 +185,7 @@ mod tests {
     }
 
     /// Makes the node slow for a moment, and returns the seconds for which it counts as slow.
-    async fn seconds_to_recover(verdict: &mut Verdict) -> u64 {
+    async fn seconds_to_recover(verdict: &mut SlownessVerdict) -> u64 {
         let began = Instant::now();
         verdict.update(SECOND, &peers(&[2, 2]));
         while verdict.is_slow {
@@ -196,7 +197,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn each_relapse_doubles_the_wait_until_the_node_has_long_been_well() {
-        let mut verdict = Verdict::new(WELL_FOR);
+        let mut verdict = SlownessVerdict::new(WELL_FOR);
         for expected in [30, 60, 120, 240, 480, 480] {
             assert_eq!(seconds_to_recover(&mut verdict).await, expected);
         }

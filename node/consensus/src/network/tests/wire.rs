@@ -6,6 +6,7 @@ use openraft::raft::{
 use proptest::prelude::*;
 use prost::Message;
 
+use super::super::heartbeat_info;
 use super::super::raft_rpc::VoteKind;
 use super::super::wire::*;
 use super::*;
@@ -136,6 +137,6 @@ fn a_payload_is_a_slice_of_the_received_message() {
 fn a_peer_learns_whether_a_journal_is_slow() {
     for journal_is_slow in [false, true] {
         let info = HeartbeatInfo { journal_is_slow, ..HeartbeatInfo::default() };
-        assert_eq!(heartbeat_info_from(trip(heartbeat_info_to(info.clone()))), info);
+        assert_eq!(heartbeat_info::decode(trip(heartbeat_info::encode(info.clone()))), info);
     }
 }
