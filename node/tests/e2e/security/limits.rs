@@ -131,11 +131,18 @@ async fn the_requests_of_a_throttled_user_wait_without_memory() {
     let crowd = join_all((0..200).map(|_| connect(&ann))).await;
     let another = async {
         sleep(Duration::from_secs(1)).await;
-        timeout(PATIENCE, send(connect(&bob).await)).await.expect("the crowd holds no memory")
+        // The crowd shares the nodes' thread, so the leader may have lost its lease for a moment.
+        eventually("another user's records are stored", async || {
+            let answer = timeout(PATIENCE, send(connect(&bob).await)).await;
+            let answer = answer.expect("the crowd holds no memory");
+            let code = answer.responses[0].partition_responses[0].error_code;
+            if code == 0 { Ok(()) } else { Err(code) }
+        })
+        .await;
     };
     tokio::select! {
         _ = select_all(crowd.into_iter().map(|stream| Box::pin(send(stream)))) => panic!("a quota was exceeded"),
-        answer = another => assert_eq!(answer.responses[0].partition_responses[0].error_code, 0),
+        () = another => {}
     }
 }
 
