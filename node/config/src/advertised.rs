@@ -52,6 +52,12 @@ impl Config {
         !self.advertise.peer.is_empty() || !is_loopback(&self.listen.peer)
     }
 
+    /// Returns whether a seed may be on another machine.
+    #[must_use]
+    pub fn has_remote_seed(&self) -> bool {
+        !self.cluster.seeds.iter().all(|seed| is_loopback(seed))
+    }
+
     /// Replaces the host of each wildcard address with the host of the node's other address, or
     /// else with this machine's name. If this node has a Kafka listener, every listed node is
     /// assumed to have one, on the same port unless the list gives an address.

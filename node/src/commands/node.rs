@@ -14,6 +14,7 @@ use waymark_node::env::{Compute, Env, Random, SystemClock};
 use waymark_node::node::{self, Listeners, MetricsListener, NodeError};
 use waymark_node::storage::real_disk::RealDisk;
 use waymark_node::storage::tables::SledTables;
+use waymark_proto::tcp::is_temporary;
 use waymark_proto::transport::TcpDial;
 
 use super::{CommandFailure, address, console, defaults, process, run_async, telemetry, usage};
@@ -128,17 +129,24 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
     ended.map_err(|failure| if is_json { failure.logged() } else { failure })
 }
 
-/// Returns this machine's name, or its loopback address if that name does not resolve.
-pub(super) fn machine_name() -> String {
+/// Returns this machine's name, or its loopback address if that name does not resolve. An outage of
+/// DNS must not make a node tell other machines that address.
+pub(super) fn machine_name(config: &Config) -> String {
     let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let is_known =
-        (name.as_str(), 0).to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
+    let is_known = match (name.as_str(), 0).to_socket_addrs() {
+        Ok(mut found) => found.next().is_some(),
+        Err(error) => is_temporary(&error) && config.has_remote_seed(),
+    };
     if is_known { name } else { "127.0.0.1".to_owned() }
 }
 
 /// Advertises the host name in place of `0.0.0.0`, which clients and peers cannot connect to.
 fn advertise_reachable_addresses(config: &mut Config) {
-    for derived in config.derive_addresses(&machine_name()) {
+    // A look-up may take seconds, so it is made only if an address would otherwise lack its host.
+    let without_name = config.clone().derive_addresses("");
+    let needs_name = without_name.iter().any(|derived| derived.advertised.starts_with(':'));
+    let machine = if needs_name { machine_name(config) } else { String::new() };
+    for derived in config.derive_addresses(&machine) {
         tracing::warn!(
             configured = derived.configured,
             advertised = derived.advertised,

@@ -12,4 +12,4 @@ mod resolver;
 
 pub(crate) use self::connect::connect;
 pub use self::listen::{bind, unmapped};
-pub use self::resolver::{is_dns_failure, with_short_lookups};
+pub use self::resolver::{is_dns_failure, is_temporary, with_short_lookups};

@@ -78,8 +78,10 @@ impl KnownName {
     }
 }
 
-/// The standard library shows `EAI_AGAIN` only as text: that of glibc, or of musl.
-fn is_temporary(error: &io::Error) -> bool {
+/// Returns whether a look-up has failed without showing that the name is unknown. The standard
+/// library shows `EAI_AGAIN` only as text: that of glibc, or of musl.
+#[must_use]
+pub fn is_temporary(error: &io::Error) -> bool {
     let text = error.to_string();
     error.raw_os_error().is_some() || text.contains("Temporary") || text.contains("Try again")
 }
