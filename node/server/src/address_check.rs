@@ -18,7 +18,7 @@ use waymark_node_consensus::{Consensus, Note};
 use waymark_node_kafka::AnsweringNode;
 use waymark_proto::ids::{ClusterId, NodeId};
 use waymark_proto::printable::printable;
-use waymark_proto::tcp::with_short_lookups;
+use waymark_proto::tcp::{is_dns_failure, with_short_lookups};
 use waymark_proto::tls::{client_config, connect, provider};
 use waymark_proto::transport::{BoxedIo, Connecting, Dial, MAX_MESSAGE, Purpose, channel};
 use waymark_proto::v1::cluster_service_client::ClusterServiceClient;
@@ -214,11 +214,18 @@ impl CheckedAddress {
             Answerer::OtherNode(other) => format!(
                 "{other} answers at {address}, so node {node} leads only what no other replica can lead. Correct {cure}"
             ),
+            Answerer::Nobody(reason) if is_dns_failure(reason) => {
+                format!("the node cannot check {address}: {reason}")
+            }
             Answerer::Nobody(reason) => format!(
                 "the node finds no node at {address} ({reason}). If clients find none either, correct {cure}"
             ),
         };
-        Some(Note { subject: format!("{kind} address of node {node}"), message })
+        let subject = match self.kafka_listener.as_deref() {
+            None | Some("default") => format!("{kind} address of node {node}"),
+            Some(name) => format!("{kind} address of node {node} for {name:?}"),
+        };
+        Some(Note { subject, message })
     }
 }
 
