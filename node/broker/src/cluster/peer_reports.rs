@@ -61,6 +61,9 @@ pub(crate) async fn ask_peers(core: &Arc<BrokerCore>) {
         note_unresolved(core, &errors, &unresolved);
         unresolved = errors.into_keys().collect();
         core.consensus.set_unreached(unreached);
+        let mut reports = core.recent_reports();
+        reports.retain(|_, report| report.unreached.contains(&core.node));
+        core.consensus.set_unable_to_call(reports.into_keys().collect());
         core.log_clock_skew();
         let pause = if core.knows_all_leaders() { ASK_AGAIN } else { ASK_SOON };
         sleep_until(began + pause).await;
@@ -76,7 +79,8 @@ fn note_unresolved(core: &BrokerCore, errors: &BTreeMap<NodeId, PeerError>, logg
             tracing::warn!(%node, why, "the name of a peer does not resolve");
         }
         let message = format!("it cannot call node {node}: {why}");
-        notes.push(Note { subject: format!("DNS of node {}", core.node), message });
+        notes
+            .push(Note { subject: format!("DNS of node {}, for node {node}", core.node), message });
     }
     core.consensus.set_notes("dns", notes);
 }

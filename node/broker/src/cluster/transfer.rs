@@ -59,7 +59,7 @@ impl BrokerCore {
             let message = format!(
                 "node {to} has been much slower than its peers, so it takes no leadership yet: see `waymark cluster health`"
             );
-            return Err(failure(FailureCode::ReplicaBehind, message));
+            return Err(failure(FailureCode::InvalidArgument, message));
         }
         let shard = self.serving(hosting)?;
         if to != self.node {

@@ -29,6 +29,8 @@ pub(crate) struct Diagnostics {
     pub(crate) journal_wait: Mutex<Option<Instant>>,
     /// The nodes that have long answered none of this node's calls.
     pub(crate) unreached: Mutex<Vec<NodeId>>,
+    /// The nodes that report the same of their calls to this node.
+    pub(crate) unable_to_call: Mutex<Vec<NodeId>>,
     /// Notes for operators by their source, included in this node's status report.
     pub(crate) notes: Mutex<BTreeMap<&'static str, Vec<Note>>>,
     /// Growth rates of the partitions that were queried.

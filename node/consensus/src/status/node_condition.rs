@@ -40,6 +40,12 @@ impl Consensus {
         *self.context.diagnostics.unreached.lock() = nodes;
     }
 
+    /// Names the nodes that answer, but cannot call this one. They would lose the election of a
+    /// transfer, or fail to replicate here.
+    pub fn set_unable_to_call(&self, nodes: Vec<NodeId>) {
+        *self.context.diagnostics.unable_to_call.lock() = nodes;
+    }
+
     /// Says whether another node answers at this node's address for clients. If so, health has
     /// this problem, and the node leads only what no other replica can lead.
     pub fn set_misaddressed(&self, problem: Option<Note>) {

@@ -15,6 +15,7 @@ use waymark_node_state::catalog::NodePhase;
 use waymark_node_state::majority;
 use waymark_proto::ids::{NodeId, ShardId};
 
+use super::slow_node::has_recovered_first;
 use crate::network::{DiskSpace, SpaceLevel};
 use crate::node::context::{Consensus, NodeContext};
 
@@ -40,6 +41,11 @@ pub(crate) async fn balance(context: &NodeContext) {
 fn is_too_slow(context: &NodeContext, node: NodeId) -> bool {
     context.is_slow(node)
         || (context.is_journal_slow(node) && !mutants::planted!("balance-on-saturated-disks"))
+}
+
+/// Returns whether a node should get only the leaderships that this one must give up.
+fn is_last_resort(context: &NodeContext, node: NodeId) -> bool {
+    is_too_slow(context, node) || context.diagnostics.unable_to_call.lock().contains(&node)
 }
 
 fn is_active(context: &NodeContext, node: NodeId) -> bool {
@@ -116,7 +122,10 @@ fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
         context.replicas.read_catalog(|it| Some(it.move_of(shard.id())?.removing.clone()));
     let leaving = leaving.unwrap_or_default();
     let should_lead = |node: &NodeId| may_serve_clients(context, *node) && !leaving.contains(node);
-    let is_sound = |node: &NodeId| should_lead(node) && !is_too_slow(context, *node);
+    let is_sound = |node: &NodeId| {
+        should_lead(node)
+            && (!is_last_resort(context, *node) || has_recovered_first(context, *node))
+    };
     let preferred =
         preferred(context, shard.id()).filter(|node| suits_racks(context, shard, *node));
     let mut others: Vec<NodeId> =
@@ -126,7 +135,7 @@ fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
     others.rotate_left(turn);
     let is_outside = |node| context.is_outside_leader_racks(node);
     others.sort_by_key(|node| {
-        (is_too_slow(context, *node), preferred != Some(*node), is_outside(*node))
+        (is_last_resort(context, *node), preferred != Some(*node), is_outside(*node))
     });
     if must_not_lead(context) {
         let is_full = context.free_space.own_level() != SpaceLevel::Records;

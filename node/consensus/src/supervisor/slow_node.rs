@@ -36,22 +36,31 @@ pub(crate) async fn compare_with_peers(context: &NodeContext) {
         let (delay, cause) = context.delays.lock().at_best();
         let was_slow = verdict.is_slow;
         verdict.update(delay, &context.peers.infos());
-        if verdict.is_slow == was_slow {
-            continue;
-        }
-        if verdict.is_slow {
+        if verdict.is_slow && !was_slow {
             mark!("slow-node-noticed");
             tracing::warn!(
                 ?cause,
                 ?delay,
                 "this node is much slower than its peers, giving up its leaderships"
             );
-        } else {
+        } else if was_slow && !verdict.is_slow {
             tracing::info!("this node is no longer slower than its peers, and may lead again");
+            context.slowness.send_replace(None);
         }
-        let note = verdict.is_slow.then(|| note(context.node, cause, verdict.well_for));
-        context.slowness.send_replace(note);
+        if verdict.is_slow && delay >= LEAST_DELAY {
+            context.slowness.send_replace(Some(note(context.node, cause, verdict.well_for)));
+        }
     }
+}
+
+/// Returns whether both this node and a peer count as slow, but the peer is much faster by now.
+pub(super) fn has_recovered_first(context: &NodeContext, peer: NodeId) -> bool {
+    let (own, _) = context.delays.lock().at_best();
+    let theirs = context.peers.info(peer).and_then(|peer| peer.heartbeat.delay);
+    context.is_slow(context.node)
+        && context.is_slow(peer)
+        && own >= LEAST_DELAY
+        && theirs.is_some_and(|theirs| theirs * SLOWER_BY <= own)
 }
 
 async fn next_sample(context: &NodeContext) -> Sample {
