@@ -131,11 +131,11 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
 
 /// Returns this machine's name, or its loopback address if that name does not resolve. An outage of
 /// DNS must not make a node tell other machines that address.
-pub(super) fn machine_name(config: &Config) -> String {
+pub(super) fn machine_name(has_remote_seed: bool) -> String {
     let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let is_known = match (name.as_str(), 0).to_socket_addrs() {
         Ok(mut found) => found.next().is_some(),
-        Err(error) => is_temporary(&error) && config.has_remote_seed(),
+        Err(error) => is_temporary(&error) && has_remote_seed,
     };
     if is_known { name } else { "127.0.0.1".to_owned() }
 }
@@ -145,7 +145,7 @@ fn advertise_reachable_addresses(config: &mut Config) {
     // A look-up may take seconds, so it is made only if an address would otherwise lack its host.
     let without_name = config.clone().derive_addresses("");
     let needs_name = without_name.iter().any(|derived| derived.advertised.starts_with(':'));
-    let machine = if needs_name { machine_name(config) } else { String::new() };
+    let machine = if needs_name { machine_name(config.has_remote_seed()) } else { String::new() };
     for derived in config.derive_addresses(&machine) {
         tracing::warn!(
             configured = derived.configured,
