@@ -120,6 +120,13 @@ fn a_lock_passes_on_with_a_new_leader_and_that_counts_nothing() {
 }
 
 #[test]
+fn only_the_unlock_of_a_refused_call_may_free_a_record() {
+    let refused = |kind| group(PATIENT).gets(1, &[0], 1).says(1, 0, kind).answered(false);
+    assert_eq!(refused(AcknowledgeKind::Unlock).gets(2, &[0], 1).broken(), NOTHING);
+    assert_eq!(refused(Release).gets(2, &[0], 1).broken(), ["G12c"]);
+}
+
+#[test]
 fn a_retry_is_counted_waits_and_is_alone_if_it_is_the_last() {
     let released =
         |rules| group(rules).gets(1, &[0, 1], 1).settles(1, 0, Release).settles(1, 1, Release);

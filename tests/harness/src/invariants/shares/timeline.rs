@@ -149,8 +149,11 @@ impl<'a> QueueTimeline<'a> {
                 self.interrupted.entry(*member).or_insert(event.at);
             }
             ShareFact::Acknowledging { call, member, jobs } => {
-                let Some(time) = time_of(call) else { return };
+                let unknown = CallTime { sent: event.at, answered: Duration::MAX };
                 for job in jobs {
+                    // An unlock needs no entry, so it holds even if its call's entry is refused.
+                    let if_refused = (job.kind == AcknowledgeKind::Unlock).then_some(unknown);
+                    let Some(time) = time_of(call).or(if_refused) else { continue };
                     self.job(job.id).acknowledgements.push(SentAcknowledgement {
                         time,
                         member: *member,
