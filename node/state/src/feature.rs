@@ -55,11 +55,17 @@ pub enum Feature {
     BundleRepair,
     /// A share group that begins with a reset remembers how many partitions its topics had.
     ShareTopicSizes,
+    /// Share groups count their outcomes, delay deliveries, and let an operator give a record up.
+    ShareOutcomes,
+    /// Dead letters are written in the name of the principal that set them up.
+    LetterAuthors,
+    /// Each team has an allowance of what all clients share, such as groups and producers.
+    Allowances,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 25] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -82,6 +88,9 @@ impl Feature {
         Self::Teams,
         Self::BundleRepair,
         Self::ShareTopicSizes,
+        Self::ShareOutcomes,
+        Self::LetterAuthors,
+        Self::Allowances,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -110,6 +119,9 @@ impl Feature {
             Self::TieredStorage => "tiered-storage",
             Self::Teams => "teams",
             Self::BundleRepair => "bundle-repair",
+            Self::ShareOutcomes => "share-outcomes",
+            Self::LetterAuthors => "letter-authors",
+            Self::Allowances => "allowances",
         }
     }
 
@@ -155,6 +167,11 @@ impl Feature {
                 "the cluster stores roles, owners, limits and revoked certificates, and may keep an audit topic"
             }
             Self::BundleRepair => "damage in the bucket is remembered, and can be repaired",
+            Self::ShareOutcomes => {
+                "a queue counts its outcomes, can delay jobs, and blames a crash only on its cause"
+            }
+            Self::LetterAuthors => "dead letters keep to the rights and limits of their author",
+            Self::Allowances => "no team can use up groups, producers or schemas for the others",
         }
     }
 
