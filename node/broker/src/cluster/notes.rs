@@ -1,12 +1,15 @@
 //! Lists notes for operators: conditions that deserve attention but leave the cluster healthy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use waymark_node_consensus::{Note, enumerated};
+use waymark_node_consensus::{NodeReport, Note, enumerated};
 use waymark_proto::ids::NodeId;
 
 use crate::BrokerCore;
 use crate::admin::Problem;
+
+/// Each node's `cluster.leader_racks`, whose order means nothing.
+type RackSettings<'a> = BTreeMap<NodeId, BTreeSet<&'a str>>;
 
 impl BrokerCore {
     /// Returns the notes of all nodes. Deduplicates by subject, because two nodes may report the
@@ -18,6 +21,7 @@ impl BrokerCore {
         let settings = reports.iter().map(|(node, it)| (*node, it.auth_settings.as_str()));
         let of_auth =
             of_auth(&settings.chain([(self.node, self.consensus.auth_settings())]).collect());
+        let of_racks = self.rack_setting_notes(&reports);
         let reported = reports.into_values().flat_map(|report| report.notes);
         let notes = self.consensus.notes().into_iter().chain(reported);
         let about: BTreeMap<String, String> =
@@ -30,9 +34,23 @@ impl BrokerCore {
             .flatten()
             .chain(self.full_tenants_note())
             .chain(self.balance_notes())
+            .chain(of_racks.into_iter().flatten())
             .chain(self.leader_racks_note())
             .chain(about)
             .collect()
+    }
+
+    /// Compares each node's `cluster.leader_racks` with the others', and with the nodes' racks.
+    fn rack_setting_notes(&self, reports: &BTreeMap<NodeId, NodeReport>) -> [Option<Problem>; 2] {
+        let others = reports.iter().map(|(node, report)| (*node, &report.leader_racks));
+        let settings: RackSettings<'_> = others
+            .chain([(self.node, &self.options.cluster.leader_racks)])
+            .map(|(node, racks)| (node, racks.iter().map(String::as_str).collect()))
+            .collect();
+        let directory = self.consensus.directory();
+        let rack_of = |node| directory.info(node, |info| info.rack.clone());
+        let present: Vec<String> = directory.nodes().into_iter().filter_map(rack_of).collect();
+        [of_differing_racks(&settings), of_unknown_racks(&settings, &present)]
     }
 
     /// Names the shards that cannot be led from `cluster.leader_racks`.
@@ -48,6 +66,32 @@ impl BrokerCore {
             Problem::with_remedy("cluster.leader_racks".to_owned(), what, remedy)
         })
     }
+}
+
+fn of_differing_racks(settings: &RackSettings<'_>) -> Option<Problem> {
+    let mut nodes_by_racks: BTreeMap<Vec<&str>, Vec<NodeId>> = BTreeMap::new();
+    for (node, racks) in settings {
+        nodes_by_racks.entry(racks.iter().copied().collect()).or_default().push(*node);
+    }
+    let each = nodes_by_racks.iter();
+    let each: Vec<_> =
+        each.map(|(racks, nodes)| format!("{}: {racks:?}", enumerated("node", nodes))).collect();
+    let subject = "settings of cluster.leader_racks".to_owned();
+    let what = format!("they differ, and each node goes by its own ({})", each.join("; "));
+    let remedy = "Give all nodes the same release and the same list, and restart them in turn";
+    (each.len() > 1).then(|| Problem::with_remedy(subject, what, remedy))
+}
+
+fn of_unknown_racks(settings: &RackSettings<'_>, present: &[String]) -> Option<Problem> {
+    let mut unknown: BTreeSet<&str> = settings.values().flatten().copied().collect();
+    for rack in present {
+        unknown.remove(rack.as_str());
+    }
+    let subject = "racks in cluster.leader_racks".to_owned();
+    let racks = enumerated("rack", unknown.iter().map(|rack| format!("{rack:?}")));
+    let what = format!("no node is in {racks}");
+    let remedy = "Compare the setting with the racks in `waymark cluster describe`";
+    (!unknown.is_empty()).then(|| Problem::with_remedy(subject, what, remedy))
 }
 
 /// Names the nodes without a Kafka listener, if another node has one.
@@ -83,5 +127,27 @@ mod tests {
         let note = |listens: [bool; 3]| of_listeners(&(1..).map(NodeId).zip(listens).collect());
         assert_eq!([note([true; 3]), note([false; 3])], [None, None]);
         assert_eq!(note([true, false, true]).expect("a note").subject, "Kafka listener of node 2");
+    }
+
+    fn rack_settings(lists: [&str; 3]) -> RackSettings<'_> {
+        (1..)
+            .map(NodeId)
+            .zip(lists.map(|list| BTreeSet::from_iter(list.split_whitespace())))
+            .collect()
+    }
+
+    #[test]
+    fn nodes_that_disagree_on_the_leader_racks_are_named() {
+        assert_eq!(of_differing_racks(&rack_settings(["a b", "b a", "a b a"])), None);
+        let note = of_differing_racks(&rack_settings(["a", "", "a"])).expect("a note");
+        assert!(note.message.contains(r#"(node 2: []; nodes 1, 3: ["a"])"#), "{note:?}");
+    }
+
+    #[test]
+    fn a_leader_rack_without_a_node_is_named() {
+        let present = ["a", "b"].map(str::to_owned);
+        assert_eq!(of_unknown_racks(&rack_settings(["a", "b", ""]), &present), None);
+        let note = of_unknown_racks(&rack_settings(["a B"; 3]), &present).expect("a note");
+        assert!(note.message.starts_with(r#"no node is in rack "B"."#), "{note:?}");
     }
 }

@@ -48,6 +48,8 @@ pub struct NodeReport {
     pub kafka_listener: Option<bool>,
     /// Its settings of `[auth]` that all nodes should share; empty if its program does not say.
     pub auth_settings: String,
+    /// Its `cluster.leader_racks`.
+    pub leader_racks: Vec<String>,
     /// The index up to which it has applied the catalog's log.
     pub catalog_applied: Option<u64>,
     /// The size and the growth of each running replica, by shard.

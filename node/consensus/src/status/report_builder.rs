@@ -58,6 +58,7 @@ pub(crate) async fn answer(
         lost_disk: context.diagnostics.lost_disk.load(Ordering::Relaxed),
         kafka_listener: Some(context.options.kafka_listener),
         auth_settings: context.options.auth_settings.clone(),
+        leader_racks: context.options.cluster.leader_racks.clone(),
         catalog_applied: replicas.catalog().and_then(|shard| shard.applied_index()),
         usage: usage(context),
         problems: node_condition::problems(context),
