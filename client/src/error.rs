@@ -76,7 +76,7 @@ pub enum Error {
         sent: bool,
     },
     /// The deadline passed.
-    #[error("{what} took longer than {after:?}{}", because(last.as_deref()))]
+    #[error("{what} took longer than {after:?}{}", because(what, last.as_deref()))]
     Timeout {
         /// The operation that timed out.
         what: &'static str,
@@ -298,6 +298,11 @@ fn about(refusal: &ServerError) -> String {
     if is_told { String::new() } else { format!(" ({})", refusal.subject) }
 }
 
-fn because(last: Option<&Error>) -> String {
+fn because(operation: &str, last: Option<&Error>) -> String {
+    // The timeout of one attempt would repeat the words of the whole operation's.
+    let last = match last {
+        Some(Error::Timeout { what, last: cause, .. }) if *what == operation => cause.as_deref(),
+        other => other,
+    };
     last.map(|error| format!("; the last attempt failed with {error}")).unwrap_or_default()
 }

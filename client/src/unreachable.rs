@@ -6,11 +6,14 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Duration, Instant};
+use waymark_proto::tcp::is_dns_failure;
 
 /// The client retries a needed address at least this often.
 const RECENT: Duration = Duration::from_secs(5);
 /// Longer than a leader failover takes.
 const LASTING: Duration = Duration::from_secs(3);
+/// Far more than a cluster has nodes, but their addresses may change for as long as a client lives.
+const MOST_ANSWERED: usize = 4096;
 
 /// An unreachable address.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,9 +25,14 @@ pub(crate) struct Dead {
 }
 
 impl Dead {
-    /// Describes the failure. Advises another address only if this one has never worked.
+    /// Describes the failure. Advises another address only if this one resolves and never worked.
     pub(crate) fn sentence(&self, advertiser: &str) -> String {
         let Self { address, error, .. } = self;
+        if is_dns_failure(error) {
+            return format!(
+                "{advertiser} advertises a node at {address}, which cannot be reached: {error}"
+            );
+        }
         if self.has_answered {
             return format!(
                 "the node at {address} has stopped answering: {error}. The client keeps trying; if this lasts, see waymark cluster health"
@@ -48,7 +56,6 @@ struct Attempts {
 #[derive(Debug, Default)]
 pub(crate) struct Unreachable {
     failures: Mutex<BTreeMap<Arc<str>, Attempts>>,
-    /// Bounded by the nodes of the cluster and the bootstrap list.
     answered: Mutex<BTreeSet<Arc<str>>>,
 }
 
@@ -61,7 +68,12 @@ impl Unreachable {
 
     /// Records that a node has answered at the address.
     pub(crate) fn record_answer(&self, address: &Arc<str>) {
-        self.answered.lock().insert(Arc::clone(address));
+        let mut answered = self.answered.lock();
+        if answered.len() >= MOST_ANSWERED {
+            // The addresses in use return with their next answer.
+            answered.clear();
+        }
+        answered.insert(Arc::clone(address));
     }
 
     /// Records a failed connection attempt.
@@ -125,5 +137,25 @@ mod tests {
         unreachable.record_failure(&"a:1".into(), "refused", start);
         unreachable.record_failure(&"a:1".into(), "refused", start + SECOND * 4);
         assert!(unreachable.lasting(start + SECOND * 9).is_empty());
+    }
+
+    #[test]
+    fn a_failure_of_dns_blames_neither_the_address_nor_the_node() {
+        let error = "DNS gives no address for a";
+        for has_answered in [false, true] {
+            let dead = Dead { address: "a:1".into(), error: error.to_owned(), has_answered };
+            assert!(dead.sentence("c:1").ends_with(error));
+        }
+    }
+
+    #[test]
+    fn the_addresses_that_have_answered_are_bounded() {
+        let unreachable = Unreachable::default();
+        for port in 0..=MOST_ANSWERED {
+            let address: Arc<str> = format!("a:{port}").into();
+            unreachable.record_answer(&address);
+            let answered = unreachable.answered.lock();
+            assert!(answered.contains(&address) && answered.len() <= MOST_ANSWERED);
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Retries a call that any node can serve, at one node after another.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -63,6 +64,13 @@ impl<'a> Attempts<'a> {
         self.retry.attempt_timeout(longest)
     }
 
+    /// Returns the error of an attempt that has timed out.
+    fn unanswered(&self, link: &NodeLink) -> Error {
+        let address = Arc::clone(&link.address);
+        let silence = Error::Transport { address, message: "no answer in time".into(), sent: true };
+        self.retry.timeout(Some(silence), true)
+    }
+
     /// Chooses the node of the next attempt and waits until that is due, or ends the call.
     #[boxed]
     async fn back_off(&mut self, failed: NodeLink, error: Error) -> Result<()> {
@@ -103,7 +111,7 @@ impl ClientShared {
             let error = match tokio::time::timeout(timeout, attempt(link.clone(), timeout)).await {
                 Ok(Ok(value)) => return Ok(value),
                 Ok(Err(error)) => error,
-                Err(_) => attempts.retry.timeout(None, true),
+                Err(_) => attempts.unanswered(&link),
             };
             attempts.back_off(link, error).await?;
         }

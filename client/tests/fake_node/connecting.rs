@@ -53,3 +53,12 @@ async fn the_client_names_an_unreachable_address_and_the_node_that_advertises_it
     assert_eq!(reported.len(), 1, "{reported:?}");
     assert!(reported[0].starts_with("bootstrap:1 advertises a node at alive:1"), "{reported:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_timeout_names_an_address_even_if_all_are_silent() {
+    let config = ClientConfig::new(["silent:1", "silent:2"]).dial(Arc::new(SilentDial));
+    let config = config.default_api_timeout(Duration::from_secs(1));
+    let said = Client::connect(config).await.unwrap_err().to_string();
+    assert!(said.contains("connection to silent:"), "{said}");
+    assert_eq!(said.matches("took longer").count(), 1, "{said}");
+}
