@@ -103,7 +103,7 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
         defaults::print(arguments.output);
         return Ok(());
     }
-    let read = read_with_slips(arguments.config.as_deref());
+    let read = read_with_slips(arguments.config.as_deref(), None);
     let (mut config, slips) = read.map_err(NodeFailure::Permanent)?;
     if arguments.output == OutputFormat::Json {
         "json".clone_into(&mut config.log.format);
@@ -158,11 +158,20 @@ fn advertise_reachable_addresses(config: &mut Config) {
 
 /// Reads a node's configuration from a file, with overrides from the environment.
 pub(super) fn read(path: Option<&Path>) -> Result<Config, CommandFailure> {
-    read_with_slips(path).map(|(config, _)| config)
+    read_with_slips(path, None).map(|(config, _)| config)
+}
+
+/// Like [`read`], for a node that is about to get its certificates: its settings may ask for TLS
+/// already. The result's `tls.dir` means nothing.
+pub(super) fn read_before_certificates(path: Option<&Path>) -> Result<Config, CommandFailure> {
+    read_with_slips(path, Some("certs")).map(|(config, _)| config)
 }
 
 /// Like [`read`], and also returns warnings about input that was probably meant otherwise.
-fn read_with_slips(path: Option<&Path>) -> Result<(Config, Vec<String>), CommandFailure> {
+fn read_with_slips(
+    path: Option<&Path>,
+    tls_dir: Option<&str>,
+) -> Result<(Config, Vec<String>), CommandFailure> {
     let text = match path {
         Some(path) => read_text_file(path).map_err(|error| CommandFailure(error.to_string()))?,
         None => String::new(),
@@ -179,6 +188,7 @@ fn read_with_slips(path: Option<&Path>) -> Result<(Config, Vec<String>), Command
             _ => {}
         }
     }
+    environment.extend(tls_dir.map(|dir| ("WAYMARK_TLS_DIR".to_owned(), dir.to_owned())));
     let parsed = Config::parse_with_slips(&text, environment);
     let (mut config, slips) = parsed.map_err(|error| CommandFailure::because(source, error))?;
     if let Some(path) = path {

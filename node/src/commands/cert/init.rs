@@ -24,11 +24,11 @@ pub(super) struct Initialized {
 /// Reads the files, or the defaults if there is none. The environment overrides both.
 fn read_configs(files: &[PathBuf]) -> Result<Vec<Config>, CommandFailure> {
     if files.is_empty() {
-        return Ok(vec![node::read(None)?]);
+        return Ok(vec![node::read_before_certificates(None)?]);
     }
     let (mut configs, mut by_node) = (Vec::new(), BTreeMap::new());
     for file in files {
-        let config = node::read(Some(file))?;
+        let config = node::read_before_certificates(Some(file))?;
         let id = config.node.id;
         if let Some(other) = by_node.insert(id, file).filter(|other| *other != file) {
             let why =
@@ -158,5 +158,20 @@ impl Authority {
         }
         settings::write_for_user(&admin, &format!("bootstrap.servers={}\n", bootstrap.join(",")))?;
         Ok(issued)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_configuration_may_ask_for_tls_before_it_has_certificates() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("node.toml");
+        std::fs::write(&file, "[listen]\nkafka = '127.0.0.1:9092'\nkafka_protocol = 'SSL'")
+            .unwrap();
+        assert!(node::read(Some(&file)).is_err(), "a node still needs tls.dir");
+        assert!(read_configs(&[file]).unwrap()[0].listen.kafka_protocol.has_tls());
     }
 }
