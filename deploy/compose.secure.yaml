@@ -24,7 +24,7 @@ x-node: &node
     WAYMARK_AUTH_SUPER_USERS: '["User:admin"]'
     WAYMARK_LISTEN_KAFKA_PROTOCOL: SASL_SSL
     WAYMARK_LISTEN_KAFKA_LISTENERS: >-
-      [{ name = "localhost", address = "0.0.0.0:19092", protocol = "SASL_SSL",
+      [{ name = "localhost", address = "[::]:19092", protocol = "SASL_SSL",
       advertise = { 1 = "localhost:9092", 2 = "localhost:9093", 3 = "localhost:9094" } }]
 
 # Each container mounts only its own folder of the volume, so the CA's key reaches no node.

@@ -32,7 +32,7 @@ x-cluster: &cluster
     { id = 3, client = "waymark-3:7003", peer = "waymark-3:7101", kafka = "waymark-3:9094" }]
   # The published ports lead to this listener, because this machine does not know the containers' names.
   WAYMARK_LISTEN_KAFKA_LISTENERS: >-
-    [{ name = "localhost", address = "0.0.0.0:19092", protocol = "PLAINTEXT",
+    [{ name = "localhost", address = "[::]:19092", protocol = "PLAINTEXT",
     advertise = { 1 = "localhost:9092", 2 = "localhost:9093", 3 = "localhost:9094" } }]
 
 services:
@@ -46,10 +46,10 @@ services:
     environment:
       <<: *cluster
       WAYMARK_NODE_ID: "1"
-      WAYMARK_LISTEN_CLIENT: 0.0.0.0:7001
-      WAYMARK_LISTEN_KAFKA: 0.0.0.0:9092
-      WAYMARK_REGISTRY_ADDRESS: 0.0.0.0:8081
-      WAYMARK_CONSOLE_ADDRESS: 0.0.0.0:7301
+      WAYMARK_LISTEN_CLIENT: "[::]:7001"
+      WAYMARK_LISTEN_KAFKA: "[::]:9092"
+      WAYMARK_REGISTRY_ADDRESS: "[::]:8081"
+      WAYMARK_CONSOLE_ADDRESS: "[::]:7301"
       # The port is published on this machine's loopback only, which the node cannot know.
       WAYMARK_CONSOLE_READ_ONLY: "false"
     ports: ["127.0.0.1:7001:7001", "127.0.0.1:7301:7301", "127.0.0.1:8081:8081", "127.0.0.1:9092:19092"]
@@ -61,8 +61,8 @@ services:
     environment:
       <<: *cluster
       WAYMARK_NODE_ID: "2"
-      WAYMARK_LISTEN_CLIENT: 0.0.0.0:7002
-      WAYMARK_LISTEN_KAFKA: 0.0.0.0:9093
+      WAYMARK_LISTEN_CLIENT: "[::]:7002"
+      WAYMARK_LISTEN_KAFKA: "[::]:9093"
     ports: ["127.0.0.1:7002:7002", "127.0.0.1:9093:19092"]
     volumes: ["waymark-2:/data"]
 
@@ -72,8 +72,8 @@ services:
     environment:
       <<: *cluster
       WAYMARK_NODE_ID: "3"
-      WAYMARK_LISTEN_CLIENT: 0.0.0.0:7003
-      WAYMARK_LISTEN_KAFKA: 0.0.0.0:9094
+      WAYMARK_LISTEN_CLIENT: "[::]:7003"
+      WAYMARK_LISTEN_KAFKA: "[::]:9094"
     ports: ["127.0.0.1:7003:7003", "127.0.0.1:9094:19092"]
     volumes: ["waymark-3:/data"]
 

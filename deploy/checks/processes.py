@@ -309,6 +309,8 @@ def compose(program):
         assert service["image"] == services["waymark-1"]["image"] and service["pull_policy"] == "never", name
         assert service["read_only"] and service["volumes"] == [f"{name}:{of_image['data']}"], name
         environment = {**of_image["environment"], **service["environment"]}
+        assert "0.0.0.0" not in str(environment), f"{name} listens on IPv4 only"
+        assert all(port.startswith(f"{LOOPBACK}:") for port in service["ports"]), name
         host = Host(network, [service["hostname"]], program, of_image["user"], of_image["data"], environment)
         hosts.append(host)
         host.kafka_port = int(environment["WAYMARK_LISTEN_KAFKA"].rsplit(":", 1)[1])
