@@ -295,3 +295,37 @@ impl ServerCertVerifier for AnyCertificate {
         self.0.supported_schemes()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use waymark_proto::transport::TcpDial;
+
+    use super::*;
+
+    fn unanswered(listener: Option<&str>, reason: &str) -> Note {
+        let checked = CheckedAddress {
+            node: NodeId(1),
+            address: "a:1".to_owned(),
+            kafka_listener: listener.map(str::to_owned),
+            dial: Arc::new(TcpDial),
+            reported: Mutex::new(Answerer::Nobody(reason.to_owned())),
+        };
+        checked.finding().expect("a note")
+    }
+
+    /// Health keeps one note for each subject.
+    #[test]
+    fn each_listener_has_a_subject_of_its_own() {
+        let subject = |listener| unanswered(listener, "refused").subject;
+        assert_eq!(subject(None), "client address of node 1");
+        assert_eq!(subject(Some("default")), "Kafka address of node 1");
+        assert_eq!(subject(Some("outside")), r#"Kafka address of node 1 for "outside""#);
+    }
+
+    #[test]
+    fn a_failure_of_dns_asks_for_no_other_address() {
+        let advises = |reason| unanswered(None, reason).message.contains("advertise.client");
+        assert!(advises("refused"));
+        assert!(!advises("DNS gives no address for a"));
+    }
+}

@@ -131,12 +131,15 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
 
 /// Returns this machine's name, or its loopback address if that name does not resolve. An outage of
 /// DNS must not make a node tell other machines that address.
-pub(super) fn machine_name(has_remote_seed: bool) -> String {
+pub(super) fn machine_name(configs: &[Config]) -> String {
     let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let is_known = match (name.as_str(), 0).to_socket_addrs() {
-        Ok(mut found) => found.next().is_some(),
-        Err(error) => is_temporary(&error) && has_remote_seed,
-    };
+    let resolves = (name.as_str(), 0).to_socket_addrs().map(|mut found| found.next().is_some());
+    name_or_loopback(name, resolves, configs)
+}
+
+fn name_or_loopback(name: String, resolves: io::Result<bool>, configs: &[Config]) -> String {
+    let has_remote_seed = configs.iter().any(Config::has_remote_seed);
+    let is_known = resolves.unwrap_or_else(|error| is_temporary(&error) && has_remote_seed);
     if is_known { name } else { "127.0.0.1".to_owned() }
 }
 
@@ -145,7 +148,8 @@ fn advertise_reachable_addresses(config: &mut Config) {
     // A look-up may take seconds, so it is made only if an address would otherwise lack its host.
     let without_name = config.clone().derive_addresses("");
     let needs_name = without_name.iter().any(|derived| derived.advertised.starts_with(':'));
-    let machine = if needs_name { machine_name(config.has_remote_seed()) } else { String::new() };
+    let machine =
+        if needs_name { machine_name(std::slice::from_ref(config)) } else { String::new() };
     for derived in config.derive_addresses(&machine) {
         tracing::warn!(
             configured = derived.configured,
@@ -253,4 +257,34 @@ async fn serve(config: &Config, stop: BoxFuture<'_, ()>) -> Result<(), NodeFailu
     let env = environment(config)?;
     console::start_beside(config)?;
     Ok(node::run(config, env, listeners, stop).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OUTAGE: &str = "Temporary failure in name resolution";
+
+    /// Returns the name after a failed look-up, for one configuration for each seed.
+    fn name_after(failure: &str, seeds: &[&str]) -> String {
+        let with_seed = |seed: &&str| {
+            let mut config = Config::default();
+            config.cluster.seeds.push((*seed).to_owned());
+            config
+        };
+        let configs: Vec<Config> = seeds.iter().map(with_seed).collect();
+        name_or_loopback("own".to_owned(), Err(io::Error::other(failure)), &configs)
+    }
+
+    #[test]
+    fn a_node_with_a_remote_seed_keeps_its_name_while_dns_is_down() {
+        assert_eq!(name_after(OUTAGE, &["other:7101"]), "own");
+        assert_eq!(name_after(OUTAGE, &["localhost:7101"]), "127.0.0.1");
+        assert_eq!(name_after("Name or service not known", &["other:7101"]), "127.0.0.1");
+    }
+
+    #[test]
+    fn certificates_get_the_name_if_any_of_their_nodes_would_keep_it() {
+        assert_eq!(name_after(OUTAGE, &["localhost:7101", "other:7101"]), "own");
+    }
 }

@@ -209,3 +209,19 @@ impl BrokerCore {
             && locations.values().all(|location| location.leader.is_some())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::fixture::BrokerFixture;
+
+    #[tokio::test(start_paused = true)]
+    async fn health_has_a_note_for_each_peer_whose_name_does_not_resolve() {
+        let fixture = BrokerFixture::start().await;
+        let peers = [2, 3].map(NodeId);
+        let failed = |node| (node, PeerError::Unreachable { node, reason: String::new() });
+        note_unresolved(&fixture.broker.core, &BTreeMap::from(peers.map(failed)), &peers);
+        let notes = fixture.broker.core.notes();
+        assert_eq!(notes.iter().filter(|note| note.subject.starts_with("DNS of")).count(), 2);
+    }
+}

@@ -204,3 +204,30 @@ async fn a_reader_at_the_end_wakes_for_its_own_partition_alone() {
     let read = fixture.read(from(0, 0)).await.expect("it is there");
     assert_eq!((read.next_offset, read.marks.high_watermark), (1, 1));
 }
+
+/// Whether a small batch waits for the entry in flight, after a commit that took so long.
+async fn waits_for_the_entry_in_flight(commit_time: Duration) -> bool {
+    let fixture = BrokerFixture::start().await;
+    let append = || fixture.broker.append(to(0, batch(1, None))).expect("taken");
+    fixture.disk.stall(true);
+    let first = append();
+    sleep(commit_time).await;
+    fixture.disk.stall(false);
+    first.await.expect("appended");
+
+    fixture.disk.stall(true);
+    let in_flight = append();
+    sleep(Duration::from_millis(1)).await;
+    let next = append();
+    sleep(MOMENT / 2).await;
+    let waits = fixture.broker.core.uncommitted(fixture.shard().id(), at(0)).is_some();
+    fixture.disk.stall(false);
+    assert!(join_all([in_flight, next]).await.iter().all(Result::is_ok));
+    waits
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_entries_overlap_only_after_a_commit_that_took_long() {
+    assert!(waits_for_the_entry_in_flight(Duration::ZERO).await);
+    assert!(!waits_for_the_entry_in_flight(MOMENT).await);
+}

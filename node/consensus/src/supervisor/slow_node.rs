@@ -57,10 +57,11 @@ pub(crate) async fn compare_with_peers(context: &NodeContext) {
 pub(super) fn has_recovered_first(context: &NodeContext, peer: NodeId) -> bool {
     let (own, _) = context.delays.lock().at_best();
     let theirs = context.peers.info(peer).and_then(|peer| peer.heartbeat.delay);
-    context.is_slow(context.node)
-        && context.is_slow(peer)
-        && own >= LEAST_DELAY
-        && theirs.is_some_and(|theirs| theirs * SLOWER_BY <= own)
+    context.is_slow(context.node) && context.is_slow(peer) && is_much_faster(theirs, own)
+}
+
+fn is_much_faster(theirs: Option<Duration>, own: Duration) -> bool {
+    own >= LEAST_DELAY && theirs.is_some_and(|theirs| theirs * SLOWER_BY <= own)
 }
 
 async fn next_sample(context: &NodeContext) -> Sample {
@@ -212,5 +213,13 @@ mod tests {
         }
         advance(WELL_FOR * MOST_BACKOFF).await;
         assert_eq!(seconds_to_recover(&mut verdict).await, 30);
+    }
+
+    #[test]
+    fn a_recovered_peer_relieves_only_a_node_that_is_still_much_slower() {
+        assert!(is_much_faster(Some(SECOND / 4), SECOND));
+        assert!(!is_much_faster(Some(SECOND / 3), SECOND));
+        assert!(!is_much_faster(Some(Duration::ZERO), LEAST_DELAY / 2), "both have recovered");
+        assert!(!is_much_faster(None, SECOND));
     }
 }

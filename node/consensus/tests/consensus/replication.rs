@@ -172,3 +172,26 @@ fn a_leader_that_nobody_follows_does_not_keep_its_callers_until_their_time_is_ov
     let reported = told_alone();
     assert!(reported.contains("the deadline passed"), "{reported}");
 }
+
+#[test]
+fn a_node_gets_its_leadership_back_only_once_it_can_call_the_leader() {
+    let mut options = options();
+    // On a busy machine, node 1 could win an election that nobody has asked for.
+    options.settings.election_max = Duration::from_secs(2);
+    options.settings.balance_interval = Duration::from_millis(100);
+    let cluster = Cluster::running(3, options);
+    let set_unable_to_call = |nodes: &[NodeId]| {
+        for other in [2, 3] {
+            cluster.nodes[&other].consensus.set_unable_to_call(nodes.to_vec());
+        }
+    };
+    set_unable_to_call(&[NodeId(1)]);
+    cluster.wait("another leader", |cluster| {
+        cluster.block_on(cluster.nodes[&1].consensus.hand_over());
+        matches!(cluster.leader(SHARD), Some(2 | 3))
+    });
+    cluster.block_on(async { tokio::time::sleep(Duration::from_secs(1)).await });
+    assert_ne!(cluster.leader(SHARD), Some(1));
+    set_unable_to_call(&[]);
+    cluster.wait("shard 1 led by node 1", |cluster| cluster.leader(SHARD) == Some(1));
+}

@@ -47,7 +47,7 @@ pub(super) fn run(
     secures_metrics: bool,
 ) -> Result<Initialized, CommandFailure> {
     let (mut configs, mut notes) = (read_configs(files)?, Vec::new());
-    let machine = node::machine_name(configs.iter().any(Config::has_remote_seed));
+    let machine = node::machine_name(&configs);
     for config in &mut configs {
         let is_listed = !config.nodes.is_empty();
         let derived = config.derive_addresses(&machine);
