@@ -17,7 +17,7 @@ use super::super::reading::{Condition, ShownAs};
 /// partitions, even while members of the group read them.
 ///
 /// With --share it takes records from a queue: each goes to one member of the share group, and is
-/// accepted once it is printed.
+/// accepted once it is printed, or with --exec once a command has done it.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES, group = ArgGroup::new("membership").args(["group", "share"]))]
 pub struct ConsumeArguments {
@@ -47,7 +47,7 @@ pub struct ConsumeArguments {
     /// <, <=, >, >=, contains, matches (a regular expression) or exists
     #[arg(short = 'w', long = "where", value_name = "CONDITION")]
     pub(super) conditions: Vec<Condition>,
-    /// Stop after this many printed records
+    /// Stop after this many printed records, or runs of --exec
     #[arg(short = 'n', long, value_name = "N")]
     pub(super) count: Option<u64>,
     /// Stop at the end offsets found at startup; a group member does so for the partitions that it
@@ -62,6 +62,11 @@ pub struct ConsumeArguments {
     /// counts, even if nobody reads it: take a few with --count, not with head
     #[arg(long, value_name = "GROUP")]
     pub(super) share: Option<String>,
+    /// Run this shell command for each record, which it gets on standard input as it would be
+    /// printed. The record stays locked meanwhile. Exit code 0 accepts it, and others release it;
+    /// 126 and 127 hand it back and stop the worker
+    #[arg(long, value_name = "COMMAND", requires = "share", conflicts_with = "group")]
+    pub(super) exec: Option<String>,
     /// Commit the offsets of printed records for the group; a member does so by default
     #[arg(long, requires = "membership", conflicts_with = "no_commit")]
     pub(super) commit: bool,

@@ -4,9 +4,11 @@
 //! - `reader` reads records and commits their offsets, `printer` decodes, tests and writes them
 //! - `member` reads as a group member; this file reads manually assigned partitions
 //! - `share` reads as a member of a share group, and `backlog` tells it when to end
+//! - `job_command` runs the command of `--exec`
 
 mod arguments;
 mod backlog;
+mod job_command;
 mod member;
 mod partitions;
 mod printer;

@@ -25,6 +25,8 @@ pub(super) struct RecordPrinter {
     /// Without it, only the conditions see what a schema makes of a record.
     prints_decoded: bool,
     commits: bool,
+    /// The text goes to the command of `--exec`, even if the output is a terminal.
+    feeds_command: bool,
     undecoded: u64,
 }
 
@@ -47,6 +49,7 @@ impl RecordPrinter {
             conditions: arguments.conditions.clone(),
             prints_decoded: arguments.decode,
             commits: arguments.commits(),
+            feeds_command: arguments.exec.is_some(),
             undecoded: 0,
         }
     }
@@ -83,7 +86,8 @@ impl RecordPrinter {
         if out.is_json() {
             out.gather_json(&JsonRecord::from(&shown))?;
         } else {
-            let [key, value] = [shown.key, shown.value].map(|part| text(part?, out.is_terminal()));
+            let is_terminal = out.is_terminal() && !self.feeds_command;
+            let [key, value] = [shown.key, shown.value].map(|part| text(part?, is_terminal));
             self.format.write(&ConsumerRecord { key, value, ..shown.stored }, out.gathered());
         }
         Ok(true)

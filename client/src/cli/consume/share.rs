@@ -1,5 +1,5 @@
-//! `consume --share`: works as a member of a share group. It accepts a record once that is written,
-//! and hands back the others without a failed delivery.
+//! `consume --share`: works as a member of a share group. It accepts a record once that is written
+//! or its command has succeeded, and hands back the others without a failed delivery.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -14,6 +14,7 @@ use super::super::group::AUTO_OFFSET_RESET;
 use super::super::reach::warn_unreachable;
 use super::arguments::ConsumeArguments;
 use super::backlog::Backlog;
+use super::job_command::{JobCommand, JobEnd};
 use super::partitions::{ends, partitions};
 use super::printer::RecordPrinter;
 use super::reader::{LAST_COMMIT, LAST_LINES, POLL_TIMEOUT, ended};
@@ -29,6 +30,8 @@ const MOST_LOCKED: u64 = 500;
 const HOLD_TIME: Duration = Duration::from_secs(1);
 /// A pipe takes so many bytes whole or not at all, so a failed write has printed none of them.
 const ATOMIC_WRITE: usize = 4096;
+/// A signal or a closed pipe may end a command this long before the worker notices it.
+const NOTICE_TIME: Duration = Duration::from_millis(50);
 
 pub(super) async fn run(
     arguments: &ConsumeArguments,
@@ -38,10 +41,18 @@ pub(super) async fn run(
     if let Some(why) = unfit_option(arguments, group) {
         return Err(Failure::unusable(why));
     }
+    let command = match &arguments.exec {
+        Some(line) => Some(JobCommand::checked(line, group).await?),
+        None => None,
+    };
     let left = arguments.count.unwrap_or(u64::MAX);
     let per_poll = left.clamp(1, MOST_LOCKED);
     let settings = [("group.id", group.to_owned()), ("max.poll.records", per_poll.to_string())];
-    let (client, config) = context.global.connect_consumer(&settings).await?;
+    let (client, mut config) = context.global.connect_consumer(&settings).await?;
+    if command.is_some() {
+        config.max_poll_records = 1;
+        config.max_poll_interval = Duration::MAX;
+    }
     let _warnings = warn_unreachable(&client);
     let admin = client.admin();
     let mut backlog = None;
@@ -70,7 +81,7 @@ pub(super) async fn run(
         backlog,
         unwritten: VecDeque::new(),
     };
-    let read = worker.read(context).await;
+    let read = worker.read(command.as_ref(), context).await;
     worker.printer.print_summary();
     let closed = worker.consumer.close(LAST_COMMIT).await;
     // A closed pipe is no failure, so it must not hide one.
@@ -166,7 +177,11 @@ struct ShareReader {
 }
 
 impl ShareReader {
-    async fn read(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {
+    async fn read(
+        &mut self,
+        command: Option<&JobCommand>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Failure> {
         let abandoned = context.out.abandoned();
         tokio::pin!(abandoned);
         while self.left > 0 {
@@ -179,9 +194,12 @@ impl ShareReader {
             let Some(records) = records else { break };
             self.unwritten.extend(records.into_iter().map(|record| (record, Vec::new())));
             self.unlock_from(usize::try_from(self.left).unwrap_or(usize::MAX));
-            let printed = self.print(context).await;
+            let handled = match command {
+                Some(command) => self.execute(command, context).await,
+                None => self.print(context).await,
+            };
             self.unlock_from(0);
-            printed?;
+            handled?;
         }
         Ok(())
     }
@@ -204,8 +222,8 @@ impl ShareReader {
         }
     }
 
-    /// Writes and accepts the records of a poll. The next commit reports the outcomes.
-    async fn print(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {
+    /// Gives the records of a poll their text, unless it is interrupted.
+    async fn render(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {
         for (record, text) in &mut self.unwritten {
             // Only the lookup of a schema waits.
             tokio::select! {
@@ -215,6 +233,45 @@ impl ShareReader {
             };
             *text = std::mem::take(context.out.gathered());
         }
+        Ok(())
+    }
+
+    /// Runs the command for the one record of a poll. One without a verdict stays in `unwritten`.
+    async fn execute(
+        &mut self,
+        command: &JobCommand,
+        context: &mut Context<'_>,
+    ) -> Result<(), Failure> {
+        self.render(context).await?;
+        let interrupt = &context.interrupt;
+        let next = self.unwritten.front().filter(|_| !interrupt.is_cancelled());
+        let Some((job, input)) = next else { return Ok(()) };
+        match Box::pin(command.run(job, input, interrupt)).await? {
+            JobEnd::Done => drop(self.consumer.accept(job)),
+            JobEnd::Stopped => return Ok(()),
+            JobEnd::Failed(status) => {
+                let worker_ends = interrupt.run_until_cancelled(context.out.abandoned());
+                if timeout(NOTICE_TIME, worker_ends).await.is_ok() {
+                    return Ok(());
+                }
+                let next = if job.is_last_attempt { "giving it up" } else { "it comes again" };
+                print_note!(
+                    "{}, offset {}: delivery {} has failed ({status}); {next}",
+                    job.topic_partition(),
+                    job.offset,
+                    job.delivery_count
+                );
+                drop(self.consumer.release(job));
+            }
+        }
+        self.unwritten.pop_front();
+        self.left -= 1;
+        Ok(())
+    }
+
+    /// Writes and accepts the records of a poll. The next commit reports the outcomes.
+    async fn print(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {
+        self.render(context).await?;
         let hold_until = Instant::now() + HOLD_TIME;
         while !context.interrupt.is_cancelled()
             && let Some((first, mut bytes)) = self.unwritten.pop_front()

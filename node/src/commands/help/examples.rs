@@ -46,6 +46,7 @@ pub(super) const ALL: &[&str] = &[
     "waymark consume orders --from 15m --format '%p@%o\\t%k\\t%v\\n'",
     "waymark consume orders --group billing",
     "waymark consume jobs --share workers",
+    "waymark consume jobs --share workers --exec ./send-mail",
     "waymark consume orders --decode --where 'cents>1000'",
     "waymark offsets list orders --at 1h",
     "waymark offsets show billing",

@@ -3,6 +3,7 @@
 mod backup;
 mod consuming;
 mod dead_letters;
+mod executing;
 mod guide;
 mod moving;
 
