@@ -356,6 +356,26 @@ groups:
           summary: "group {{ $labels.group }} is {{ $value | humanizeDuration }} behind and does not catch up"
           description: "`waymark group explain` says what happened to it."
 
+      # Without the instance, so that a new coordinator continues the series.
+      - record: waymark:group_given_up_records
+        expr: max by (group, topic, partition) (waymark_group_given_up_records_total)
+
+      # A rate would miss the records that were given up before the first scrape, or while the series was absent.
+      - alert: WaymarkJobsGivenUp
+        expr: >-
+          sum by (group, topic) (
+            waymark:group_given_up_records > 0
+            unless (
+              waymark:group_given_up_records == last_over_time(waymark:group_given_up_records[1d] offset 1h)
+              and changes(waymark:group_given_up_records[1h]) == 0
+            )
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: "group {{ $labels.group }} has given up jobs of {{ $labels.topic }} within an hour"
+          description: "`waymark group lag` counts them. Mend the worker, and bring back those with dead letters by `waymark group redrive`."
+
       # A group that gives up many records has some dead ones at every moment, but its start offset moves on.
       - alert: WaymarkDeadLettersWait
         expr: >-

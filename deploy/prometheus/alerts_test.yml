@@ -483,6 +483,37 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkTenantPartitionsNearLimit"}', value: 1 }]
 
+  - name: all jobs are given up before the first scrape, and later the coordinator changes
+    interval: 1m
+    input_series:
+      - series: 'waymark_group_given_up_records_total{instance="a", group="g", topic="t", partition="0"}'
+        values: '_x5 137x80 stale'
+      - series: 'waymark_group_given_up_records_total{instance="b", group="g", topic="t", partition="0"}'
+        values: '_x95 137x80'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="WaymarkJobsGivenUp"}', value: 1 }]
+      - { expr: count(ALERTS), eval_time: 70m, exp_samples: [] }
+      - { expr: count(ALERTS), eval_time: 100m, exp_samples: [] }
+      - { expr: count(ALERTS), eval_time: 150m, exp_samples: [] }
+
+  - name: jobs are given up, and the same ones again after a reset
+    interval: 1m
+    input_series:
+      - series: 'waymark_group_given_up_records_total{instance="a", group="g", topic="t", partition="0"}'
+        values: '0x70 4x80 0x5 4x10'
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 65m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 75m
+        exp_samples: [{ labels: '{alertname="WaymarkJobsGivenUp"}', value: 1 }]
+      - { expr: count(ALERTS), eval_time: 145m, exp_samples: [] }
+      - { expr: count(ALERTS), eval_time: 155m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 162m
+        exp_samples: [{ labels: '{alertname="WaymarkJobsGivenUp"}', value: 1 }]
+
   - name: a backup loses an object
     interval: 1m
     input_series:

@@ -16,7 +16,7 @@ use crate::metrics::get;
 
 const REWRITE: &str = "WAYMARK_REWRITE_REFERENCE";
 /// The labels of the metrics that have no series in a quiet cluster.
-const RARE_SERIES: [(&str, &str); 24] = [
+const RARE_SERIES: [(&str, &str); 27] = [
     ("waymark_backup_restorable", "backup"),
     ("waymark_backup_timestamp_seconds", "backup"),
     ("waymark_tls_certificate_expiry_seconds", "certificate"),
@@ -39,6 +39,9 @@ const RARE_SERIES: [(&str, &str); 24] = [
     ("waymark_group_locked_records", "group, topic, partition"),
     ("waymark_group_waiting_records", "group, topic, partition"),
     ("waymark_group_dead_records", "group, topic, partition"),
+    ("waymark_group_accepted_records_total", "group, topic, partition"),
+    ("waymark_group_retried_records_total", "group, topic, partition"),
+    ("waymark_group_given_up_records_total", "group, topic, partition"),
     ("waymark_group_catching_up", "group, topic, partition"),
     ("waymark_group_until_loss_seconds", "group, topic, partition"),
 ];

@@ -8,7 +8,7 @@ use waymark_node_broker::groups::coordinator::{
     GroupCoordinator as _, GroupLag, GroupPhase, PartitionLag,
 };
 
-use super::family::{Family, MetricsPage, gauge, whole, wide};
+use super::family::{Family, Labels, MetricsPage, counter, gauge, whole, wide};
 use super::scrape::Scrape;
 
 /// The maximum number of group partitions per scrape. Beyond it, the last groups by name are
@@ -60,11 +60,23 @@ static LOCKED: Family =
     gauge("group_locked_records", "Records that the members of a share group work on.");
 static WAITING: Family = gauge(
     "group_waiting_records",
-    "Records of a share group that wait for another attempt, or for an earlier record of their key.",
+    "Records of a share group that wait for another attempt, their delay, or an earlier record of their key.",
 );
 static DEAD: Family = gauge(
     "group_dead_records",
     "Records that a share group has given up, and whose dead letters are not written yet.",
+);
+static ACCEPTED: Family = counter(
+    "group_accepted_records",
+    "Records that a share group has accepted since its start or last reset.",
+);
+static RETRIED: Family = counter(
+    "group_retried_records",
+    "Failed deliveries after which a record of a share group came again.",
+);
+static GIVEN_UP: Family = counter(
+    "group_given_up_records",
+    "Records that a share group has given up, with or without a dead letter.",
 );
 static HELD: Family =
     gauge("group_held_partitions", "Partitions in which retention waits for a group.");
@@ -90,6 +102,15 @@ const OF_PARTITION: [OfPartition; 9] = [
     (&LOCKED, |lag| lag.share.as_ref().map(|counts| number(counts.locked))),
     (&WAITING, |lag| lag.share.as_ref().map(|counts| number(counts.waiting))),
     (&DEAD, |lag| lag.share.as_ref().map(|counts| number(counts.dead))),
+];
+
+/// Like [`OfPartition`], for a counter.
+type OfOutcome = (&'static Family, fn(&PartitionLag) -> Option<i64>);
+
+const OF_OUTCOME: [OfOutcome; 3] = [
+    (&ACCEPTED, |lag| Some(lag.share.as_ref()?.totals.as_ref()?.accepted)),
+    (&RETRIED, |lag| Some(lag.share.as_ref()?.totals.as_ref()?.retried)),
+    (&GIVEN_UP, |lag| Some(lag.share.as_ref()?.totals.as_ref()?.given_up)),
 ];
 
 #[allow(clippy::cast_precision_loss, reason = "a sample is a float, exact up to 2^53")]
@@ -127,15 +148,30 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     }
     for (family, of) in OF_PARTITION {
         let mut series = page.family(family)?;
-        for (group, lag) in
-            shown.iter().flat_map(|group| group.partitions.iter().map(move |p| (group, p)))
-        {
+        write_known(scrape, shown, of, |labels, value| series.measured(labels, value))?;
+    }
+    for (family, of) in OF_OUTCOME {
+        let mut series = page.family(family)?;
+        write_known(scrape, shown, of, |labels, value| series.counter(labels, whole(value)))?;
+    }
+    Ok(())
+}
+
+/// Writes a series for each partition whose value is known.
+fn write_known<T>(
+    scrape: &Scrape,
+    groups: &[GroupLag],
+    of: fn(&PartitionLag) -> Option<T>,
+    mut write_series: impl FnMut(Labels<'_>, T) -> fmt::Result,
+) -> fmt::Result {
+    for group in groups {
+        for lag in &group.partitions {
             let Some(value) = of(lag) else { continue };
             let topic = scrape.sources.broker.name_of(lag.at.topic).unwrap_or_default();
             let partition = lag.at.partition.0.to_string();
             let labels =
                 [("group", group.group.as_str()), ("topic", &topic), ("partition", &partition)];
-            series.measured(&labels, value)?;
+            write_series(&labels, value)?;
         }
     }
     Ok(())

@@ -5,6 +5,8 @@ use std::path::Path;
 use rustix::process::Signal;
 
 use super::{CONSUME, create_queue, drain, expect, one_node, produce};
+use crate::cluster::eventually;
+use crate::metrics::scrape;
 use crate::running::Running;
 
 /// Returns the words of a worker that runs this script. They must have no further space.
@@ -38,6 +40,16 @@ async fn a_command_gets_each_job_and_its_exit_code_decides_however_long_it_runs(
     cluster.run_with("produce jobs", &"0".repeat(200_000));
     let worker = executing(folder.path(), "sleep 4; echo $WAYMARK_JOB_DELIVERY_COUNT");
     assert_eq!(cluster.run(&format!("{worker} -e -X max.poll.interval.ms=500")), "1\n");
+
+    eventually("the metrics count the outcomes", async || {
+        let page = scrape(&cluster.metrics_address(1)).await;
+        let labels = r#"{group="workers",topic="jobs",partition="0"}"#;
+        let totals = ["accepted", "retried", "given_up"].map(|outcome| {
+            page.get(&format!("waymark_group_{outcome}_records_total{labels}")).copied()
+        });
+        if totals == [3.0, 1.0, 1.0].map(Some) { Ok(()) } else { Err(totals) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
