@@ -11,11 +11,11 @@ use crate::cursors::{Control, Position};
 use crate::refusal::{invalid, missing, too_large, unsupported};
 
 /// The default receive limit of gRPC libraries, minus room for fields other than batches.
-const DEFAULT_MESSAGE_BYTES: usize = (4 << 20) - (64 << 10);
+pub(crate) const DEFAULT_MESSAGE_BYTES: usize = (4 << 20) - (64 << 10);
 /// Less than this leaves no room for a batch beside the positions.
 const LEAST_MESSAGE_BYTES: usize = 1 << 10;
 /// The largest message this node sends.
-const MOST_MESSAGE_BYTES: usize = 32 << 20;
+pub(crate) const MOST_MESSAGE_BYTES: usize = 32 << 20;
 const DEFAULT_WAIT: Duration = Duration::from_millis(500);
 /// The longest long poll.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(60);

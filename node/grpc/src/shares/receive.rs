@@ -1,5 +1,6 @@
 //! The share service's long poll. A record that it has locked but cannot send, for lack of memory
-//! or of room in the message, is unlocked without a failed delivery.
+//! or of room in the message, is unlocked without a failed delivery. Only one that is corrupt or
+//! oversized is released.
 
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::v1;
 
-use crate::convert::fetch::limit_too_small;
+use crate::convert::fetch::{DEFAULT_MESSAGE_BYTES, MOST_MESSAGE_BYTES, limit_too_small};
 use crate::convert::records::{log_record, next_batch, unreadable};
 use crate::convert::shares::ReceiveLimits;
 
@@ -32,8 +32,8 @@ struct PartitionLocks {
     ranges: Vec<AcquiredRange>,
     /// The response has the records below this offset.
     sent_end: i64,
-    /// Whether the first of the others cannot be decoded.
-    is_corrupt: bool,
+    /// Whether the first of the others is corrupt or oversized.
+    is_undeliverable: bool,
 }
 
 #[derive(Debug)]
@@ -83,7 +83,11 @@ impl ReceiveResponseBuilder {
     ) -> (Vec<v1::ReceivedPartition>, UnsentRanges) {
         if !with_records {
             self.partitions.clear();
-            self.locks.iter_mut().for_each(|locks| locks.sent_end = 0);
+            for locks in &mut self.locks {
+                locks.sent_end = 0;
+                // The call tries again, so its caller may never see this failure.
+                locks.is_undeliverable = false;
+            }
         }
         for (v1::PartitionRef { topic, partition }, failure) in std::mem::take(&mut self.failures) {
             let failure = Some(failure.into());
@@ -116,9 +120,11 @@ impl ReceiveResponseBuilder {
             self.bytes += entry.encoded_len() + FIELD_BYTES;
             self.partitions.push(entry);
         }
-        let is_corrupt =
-            matches!(&filled, Err(failure) if failure.code == FailureCode::CorruptBatch);
-        self.locks.push(PartitionLocks { at, ranges, sent_end, is_corrupt });
+        let is_undeliverable = filled.as_ref().is_err_and(|failure| {
+            let needed = failure.limit.and_then(|limit| usize::try_from(limit).ok());
+            failure.code == FailureCode::CorruptBatch || self.is_oversized(needed.unwrap_or(0))
+        });
+        self.locks.push(PartitionLocks { at, ranges, sent_end, is_undeliverable });
         filled.map(drop)
     }
 
@@ -166,6 +172,10 @@ impl ReceiveResponseBuilder {
                 let Some(delivery_count) = delivery_count(ranges, offset) else { continue };
                 let locked = v1::LockedRecord { record: Some(log_record(record)), delivery_count };
                 size += locked.encoded_len() + FIELD_BYTES;
+                // Also behind other partitions, which may never run out of records.
+                if entry.records.is_empty() && self.is_oversized(size + ENVELOPE_BYTES) {
+                    return Err(oversized(offset, size + ENVELOPE_BYTES));
+                }
                 let is_first = self.partitions.is_empty() && entry.records.is_empty();
                 if is_first && !self.fits(size) {
                     return Err(limit_too_small(size + ENVELOPE_BYTES));
@@ -178,6 +188,12 @@ impl ReceiveResponseBuilder {
             }
         }
         Ok(sent_end)
+    }
+
+    /// Whether a record is to blame for needing such a message. It is not for the size of its
+    /// batch, or for a limit below the default, which could fail all records of a queue.
+    fn is_oversized(&self, needed: usize) -> bool {
+        !self.limits.as_batches && needed > self.limits.max_message_bytes.max(DEFAULT_MESSAGE_BYTES)
     }
 
     fn fits(&self, size: usize) -> bool {
@@ -194,7 +210,7 @@ impl PartitionLocks {
         });
         let mut rest: Vec<AcknowledgedRange> = rest.collect();
         // A record that nobody can read must be given up in the end. Those behind it may be intact.
-        if let Some(first) = rest.first_mut().filter(|_| self.is_corrupt) {
+        if let Some(first) = rest.first_mut().filter(|_| self.is_undeliverable) {
             let offsets = first.offsets.start..first.offsets.start + 1;
             first.offsets.start = offsets.end;
             let failed = AcknowledgedRange { offsets, kind: AcknowledgeKind::Release, ..*first };
@@ -203,6 +219,20 @@ impl PartitionLocks {
         rest.retain(|range| !range.offsets.is_empty());
         rest
     }
+}
+
+fn oversized(offset: i64, needed: usize) -> Failure {
+    let cure = if needed > MOST_MESSAGE_BYTES {
+        "set as_batches"
+    } else {
+        "raise max_message_bytes and the channel's receive limit, or set as_batches"
+    };
+    let mut failure = limit_too_small(needed);
+    failure.message = format!(
+        "the record at offset {offset} needs a message of {needed} bytes once decoded, so this \
+         delivery has failed: {cure}"
+    );
+    failure
 }
 
 /// Returns the delivery count of an offset, if that is locked.
@@ -277,6 +307,33 @@ mod tests {
             let needed = partitions[0].failure.as_ref().unwrap().limit();
             assert_eq!(build(needed.try_into().unwrap()).0[0].failure, None);
         }
+    }
+
+    #[test]
+    fn an_oversized_record_fails_alone_and_names_the_cure_also_behind_another_partition() {
+        let mut records = vec![PlainRecord::default(); 10];
+        records[1].value = Some(vec![7; 5_000_000].into());
+        let batch = batch::encode(&records, Compression::Gzip, None).unwrap();
+        let (partitions, unsent) =
+            builder(batch.clone(), DEFAULT_MESSAGE_BYTES, false).finish(true);
+        let unlock = AcknowledgeKind::Unlock;
+        assert_eq!(
+            handed_back(unsent),
+            [(1..2, AcknowledgeKind::Release), (2..3, unlock), (5..9, unlock)]
+        );
+        let failure = partitions[0].failure.as_ref().unwrap();
+        assert!(failure.message.contains("offset 1 ") && failure.message.contains("as_batches"));
+        let needed = usize::try_from(failure.limit()).unwrap();
+        for (limit, as_batches) in [(needed, false), (DEFAULT_MESSAGE_BYTES, true)] {
+            assert_eq!(builder(batch.clone(), limit, as_batches).finish(true).0[0].failure, None);
+        }
+
+        let mut busy = builder(stored(Compression::None), DEFAULT_MESSAGE_BYTES, false);
+        let mut acquired = AcquiredRecords::default();
+        acquired.batches.push(batch);
+        acquired.ranges.push(AcquiredRange { offsets: 1..2, delivery_count: 1 });
+        busy.add(TopicPartition::default(), None, Ok(acquired));
+        assert_eq!(handed_back(busy.finish(true).1), [(1..2, AcknowledgeKind::Release)]);
     }
 
     #[test]
