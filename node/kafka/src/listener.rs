@@ -17,11 +17,14 @@ use waymark_proto::transport::BoxedIo;
 
 use super::connection::serve;
 use super::frames::ConnectionError;
+use super::share::ShareSessions;
 use super::{KafkaParts, KafkaService, KafkaStats, ListenerSettings, Unanswerable};
 
 /// The time for the last responses on a connection whose password is revoked. One of them may be
 /// the answer to that very change.
 const LAST_RESPONSES: Duration = Duration::from_millis(500);
+/// How often a stopping node looks whether all acknowledgements have arrived.
+const ACKNOWLEDGEMENT_CHECK: Duration = Duration::from_millis(20);
 
 type Incoming = BoxStream<'static, io::Result<BoxedIo>>;
 
@@ -31,6 +34,7 @@ pub struct KafkaListener {
     task: JoinHandle<Vec<()>>,
     closing: CancellationToken,
     stats: Arc<KafkaStats>,
+    share_sessions: Arc<ShareSessions>,
 }
 
 impl KafkaListener {
@@ -43,12 +47,26 @@ impl KafkaListener {
             accept(service.for_listener(settings), incoming, closing.clone())
         });
         let task = tokio::spawn(join_all(all));
-        Self { task, closing, stats }
+        Self { task, closing, stats, share_sessions: Arc::clone(&service.share_sessions) }
     }
 
     /// Returns the listener's counters.
     pub fn stats(&self) -> Arc<KafkaStats> {
         Arc::clone(&self.stats)
+    }
+
+    /// Delivers no more records to share consumers, and waits up to `patience` until they have
+    /// acknowledged theirs. Java sends that to this node even if another one leads by now, and
+    /// reports a closed or refused connection as `UnknownServerException`. Returns whether it had
+    /// to wait.
+    pub async fn finish_deliveries(&self, patience: Duration) -> bool {
+        self.share_sessions.stop_delivering();
+        let has_to_wait = self.share_sessions.expects_acknowledgements();
+        let deadline = Instant::now() + patience;
+        while self.share_sessions.expects_acknowledgements() && Instant::now() < deadline {
+            sleep(ACKNOWLEDGEMENT_CHECK).await;
+        }
+        has_to_wait
     }
 
     /// Stops accepting connections and waits up to `patience` for responses in flight.

@@ -42,6 +42,8 @@ use waymark_proto::transport::BoxedIo;
 const GOODBYE: Duration = Duration::from_secs(2);
 /// The timeout for handing over leaderships. Any remaining shards elect a new leader themselves.
 const HAND_OVER: Duration = Duration::from_secs(5);
+/// How long Kafka's share consumers can still reach the node, if they have records from it.
+const LAST_ACKNOWLEDGEMENTS: Duration = Duration::from_secs(3);
 /// The timeout for the final checkpoints. Skipping them only slows the next start.
 const LAST_CHECKPOINTS: Duration = Duration::from_secs(15);
 /// The timeout for outstanding disk writes.

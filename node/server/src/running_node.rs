@@ -23,7 +23,10 @@ use super::listener::Listener;
 use super::metrics::{Endpoint, Sources};
 use super::serving::Serving;
 use super::tls::Tls;
-use super::{GOODBYE, HAND_OVER, LAST_CHECKPOINTS, LAST_WRITES, Listeners, NodeError, options};
+use super::{
+    GOODBYE, HAND_OVER, LAST_ACKNOWLEDGEMENTS, LAST_CHECKPOINTS, LAST_WRITES, Listeners, NodeError,
+    options,
+};
 
 /// A started node. Dropping it leaves the node running until its runtime ends; only
 /// [`RunningNode::run_until`] shuts it down gracefully.
@@ -175,6 +178,12 @@ impl RunningNode {
     async fn stop(mut self) {
         if timeout(HAND_OVER, self.consensus.hand_over()).await.is_err() {
             tracing::warn!("stopping while some partitions have no other leader yet");
+        }
+        if let Some(kafka) = &self.kafka
+            && kafka.finish_deliveries(LAST_ACKNOWLEDGEMENTS).await
+        {
+            // Leaderships may have returned to their preferred node meanwhile.
+            let _or_they_elect = timeout(GOODBYE, self.consensus.hand_over()).await;
         }
         self.draining.cancel();
         self.background.cancel();

@@ -166,11 +166,11 @@ fn a_node_that_stops_counts_no_failed_delivery() {
                 client.write("jobs", 0, "job").await;
                 assert_eq!(worker.lock().await, Some((0, 1)));
                 // The node waits for the answer to this fetch, and writes entries meanwhile.
-                let waiting = fetch("jobs", vec![from_offset(0, 1)]).with_max_wait_ms(2_000);
+                let waiting = fetch("jobs", vec![from_offset(0, 1)]).with_max_wait_ms(20_000);
                 let mut reader = client.connect(1).await;
                 timeout(MOMENT, reader.call(&waiting, 12)).await.unwrap_err();
                 cluster.stop_in_order(1);
-                sleep(20 * MOMENT).await;
+                sleep(30 * MOMENT).await;
             });
             own.hosts.crash(1);
             own.hosts.restart(&[1]);
@@ -182,4 +182,24 @@ fn a_node_that_stops_counts_no_failed_delivery() {
     };
     assert_eq!(delivery_after_a_stop(false), Some((0, 1)));
     assert_eq!(delivery_after_a_stop(true), Some((0, 2)));
+}
+
+#[test]
+fn a_node_that_stops_answers_the_acknowledgement_of_a_busy_worker_and_delivers_no_more() {
+    deterministic_libc::run(1, || {
+        let mut own = OwnCluster::of_one_node(1);
+        let cluster = Arc::clone(&own.cluster);
+        own.ask(async move |mut client| {
+            let mut worker = Worker::first(&mut client, "jobs").await;
+            client.write("jobs", 0, "job").await;
+            client.write("jobs", 0, "next").await;
+            assert_eq!(worker.lock().await, Some((0, 1)));
+            cluster.stop_in_order(1);
+            sleep(4 * MOMENT).await;
+            worker.accept_first();
+            let answer = worker.fetch().await.responses.remove(0).partitions.remove(0);
+            assert_eq!(answer.acknowledge_error_code, 0, "{answer:?}");
+            assert!(answer.acquired_records.is_empty(), "{answer:?}");
+        });
+    });
 }

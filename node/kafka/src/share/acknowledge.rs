@@ -47,6 +47,13 @@ impl Acknowledgements {
         self.partitions.is_empty()
     }
 
+    /// Counts the records that the member is done with.
+    fn ended_deliveries(&self) -> i64 {
+        let ranges = self.partitions.values().flatten().flatten();
+        let ended = ranges.filter(|range| range.kind != AcknowledgeKind::Renew);
+        ended.map(|range| range.offsets.end - range.offsets.start).fold(0, i64::saturating_add)
+    }
+
     /// Adds a batch, which has one type for all its offsets or one for each.
     pub(super) fn add(&mut self, at: TopicPartition, offsets: RangeInclusive<i64>, types: &[i8]) {
         let entry = self.partitions.entry(at).or_insert(Ok(Vec::new()));
@@ -149,6 +156,7 @@ impl KafkaService {
         epoch: i32,
     ) -> PendingWrites {
         let deadline = Instant::now() + WITHIN;
+        self.share_sessions.note_acknowledged(member, all.ended_deliveries());
         let begun = all.partitions.into_iter().map(|(at, ranges)| async move {
             let write = async {
                 self.guard.share_acknowledge(member, at, &ranges?, deadline).boxed().await

@@ -15,6 +15,7 @@ use waymark_node_broker::share::{
     AcknowledgeKind, AcknowledgedRange, AcquireMode, FetchedShares, ShareFetch, ShareMember,
 };
 use waymark_node_budget::{Account, Lease, POLL_CHECK, Pool, RECORDS_WAIT};
+use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
 use super::acknowledge::{Acknowledgements, PendingWrites, WITHIN, partition_of};
@@ -131,6 +132,7 @@ impl KafkaService {
         };
         let (mut response, fetched) =
             join(self.acknowledged(&fetch.session.member, writes), acquiring).await;
+        let fetched = self.unless_stopping(&fetch.session.member, fetched).await;
         response.throttle_ms = self.charge_bytes(Rate::Consume, bytes_of(&fetched));
         for at in &fetch.named {
             response.partitions.entry(*at).or_default();
@@ -211,6 +213,21 @@ impl KafkaService {
         }
     }
 
+    /// A stopping node delivers nothing, because it would miss the acknowledgements. It still names
+    /// the new leaders.
+    async fn unless_stopping(&self, member: &ShareMember, fetched: FetchedShares) -> FetchedShares {
+        if self.share_sessions.try_deliver(member, records_of(&fetched)) {
+            return fetched;
+        }
+        let stops = Failure::new(FailureCode::NoLeader, "the node stops: look the leader up again");
+        let mut refused = FetchedShares::new();
+        for (at, outcome) in &fetched {
+            refused.insert(*at, Err(outcome.as_ref().err().unwrap_or(&stops).clone()));
+        }
+        self.unlock(member, fetched).await;
+        refused
+    }
+
     /// Gives back records that the client will not see.
     async fn unlock(&self, member: &ShareMember, fetched: FetchedShares) {
         let deadline = Instant::now() + WITHIN;
@@ -245,6 +262,11 @@ fn contents(request: &ShareFetchRequest, may_renew: bool) -> (PartitionChanges, 
         changes.forgotten.extend(forgotten);
     }
     (changes, all)
+}
+
+fn records_of(fetched: &FetchedShares) -> i64 {
+    let ranges = fetched.values().flatten().flat_map(|records| &records.ranges);
+    ranges.map(|range| range.offsets.end - range.offsets.start).sum()
 }
 
 fn bytes_of(fetched: &FetchedShares) -> usize {

@@ -46,6 +46,8 @@ struct SessionTable {
     /// The sessions by the number of their connection.
     owned: BTreeSet<(u64, SessionKey)>,
     last_number: u64,
+    /// The node stops, and delivers no more records.
+    is_stopping: bool,
 }
 
 #[derive(Debug)]
@@ -55,6 +57,8 @@ struct ShareSession {
     /// The epoch of the next request.
     epoch: i32,
     partitions: Arc<BTreeSet<TopicPartition>>,
+    /// The delivered records that the member has yet to acknowledge, even if their locks are gone.
+    unacknowledged: i64,
     memory: Lease,
     ended: CancellationToken,
 }
@@ -97,6 +101,7 @@ impl ShareSessions {
             connection,
             epoch: OPENS,
             partitions: Arc::default(),
+            unacknowledged: 0,
             memory,
             ended: CancellationToken::new(),
         };
@@ -133,6 +138,27 @@ impl ShareSessions {
         }
     }
 
+    /// Counts the records of a response. Returns `false` if it must have none.
+    pub(super) fn try_deliver(&self, member: &ShareMember, records: i64) -> bool {
+        let mut table = self.0.lock();
+        if !table.is_stopping {
+            table.add_unacknowledged(member, records);
+        }
+        !table.is_stopping
+    }
+
+    pub(super) fn note_acknowledged(&self, member: &ShareMember, records: i64) {
+        self.0.lock().add_unacknowledged(member, -records);
+    }
+
+    pub(crate) fn stop_delivering(&self) {
+        self.0.lock().is_stopping = true;
+    }
+
+    pub(crate) fn expects_acknowledgements(&self) -> bool {
+        self.0.lock().sessions.values().any(|session| session.unacknowledged > 0)
+    }
+
     /// Removes the sessions of a connection, and returns their members.
     fn remove_all(&self, connection: u64) -> Vec<ShareMember> {
         let mut table = self.0.lock();
@@ -142,6 +168,13 @@ impl ShareSessions {
 }
 
 impl SessionTable {
+    fn add_unacknowledged(&mut self, member: &ShareMember, records: i64) {
+        let key = (Arc::clone(&member.group), Arc::clone(&member.id));
+        if let Some(session) = self.sessions.get_mut(&key) {
+            session.unacknowledged = session.unacknowledged.saturating_add(records).max(0);
+        }
+    }
+
     fn keys_of(&self, connection: u64) -> impl Iterator<Item = &SessionKey> {
         let first_of = |connection| (connection, SessionKey::default());
         self.owned.range(first_of(connection)..first_of(connection + 1)).map(|(_, key)| key)
@@ -240,6 +273,20 @@ mod tests {
         assert_eq!(sessions.remove_all(1), []);
         assert_eq!(sessions.remove_all(2), [first.member]);
         assert_ne!(open(&sessions, 0, 3).unwrap().member, second.member);
+    }
+
+    #[test]
+    fn a_stopping_node_expects_acknowledgements_only_for_what_it_has_delivered() {
+        let sessions = ShareSessions::default();
+        let member = open(&sessions, 0, 1).unwrap().member;
+        sessions.note_acknowledged(&member, i64::MAX);
+        assert!(sessions.try_deliver(&member, 2));
+        sessions.stop_delivering();
+        assert!(!sessions.try_deliver(&member, 5));
+        for expects_more in [true, false] {
+            sessions.note_acknowledged(&member, 1);
+            assert_eq!(sessions.expects_acknowledgements(), expects_more);
+        }
     }
 
     #[test]
