@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use tokio::time::{Instant, advance};
 use waymark_proto::batch::{self, Compression, PlainRecord};
+use waymark_proto::v1 as wire;
 use waymark_proto::v1::AcknowledgeType::{self, Accept, Release, Renew, Unlock};
 
 use super::alarm::Alarm;
@@ -142,6 +143,17 @@ async fn a_last_attempt_is_polled_alone_and_never_waits_beside_other_work() {
     assert_eq!(locks.hand_out(10).iter().map(|job| job.offset).collect::<Vec<_>>(), [5]);
     locks.add(ShareDelivery { is_last_attempt: true, ..delivery(6..7) });
     assert_eq!(exchange(&mut locks, &Ok(())), [[(6, 6, Unlock)]]);
+}
+
+#[test]
+fn a_delivery_beyond_the_limit_is_a_last_attempt_and_keeps_its_count() {
+    let locked =
+        vec![wire::LockedRange { first_offset: Some(0), last_offset: Some(0), delivery_count: 6 }];
+    let partition = wire::ReceivedPartition { locked, ..Default::default() };
+    let response = wire::ReceiveResponse { delivery_count_limit: 5, ..Default::default() };
+    let delivery = ShareDelivery::read(source(0), 1, &partition, &response);
+    assert!(delivery.is_last_attempt);
+    assert_eq!(delivery.open[&0], 6);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-// Share consumers of Kafka's Java library, in situations that each check themselves: Shares ADDRESS.
+// Share consumers of Kafka's Java library, in situations that each check themselves: Shares ADDRESS [poison].
 // Each situation has a topic and a group of its own name, and they all run at once.
 
 import static org.apache.kafka.clients.consumer.AcknowledgeType.ACCEPT;
@@ -10,11 +10,13 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
@@ -39,6 +41,7 @@ public class Shares {
     static final String LETTERS = "errors.deadletterqueue.topic.name";
     static String address;
     static Admin admin;
+    static int partitions;
 
     interface Situation {
         void play(Shares queue) throws Exception;
@@ -48,7 +51,7 @@ public class Shares {
 
     Shares(String name) throws Exception {
         this.name = name;
-        createTopic(name, Map.of());
+        createTopic(name, partitions, Map.of());
         set("share.auto.offset.reset", "earliest");
         set(LOCK, "600000");
     }
@@ -57,7 +60,9 @@ public class Shares {
         System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "warn");
         address = args[0];
         admin = Admin.create(settings(Map.of()));
-        Map<String, Situation> all = Map.of(
+        boolean isPoison = args.length > 1;
+        partitions = isPoison ? 6 : 1;
+        Map<String, Situation> all = isPoison ? Map.of("poison", Shares::poison) : Map.of(
                 "outcomes", Shares::outcomes, "renewal", Shares::renewal, "expiry", Shares::expiry,
                 "modes", Shares::modes, "committed", Shares::committed, "backoff", Shares::backoff,
                 "order", Shares::order, "letters", Shares::letters, "mistakes", Shares::mistakes);
@@ -162,14 +167,47 @@ public class Shares {
 
     // A rejected record and one at the limit each become one letter.
     void letters() throws Exception {
-        createTopic("dead", Map.of("errors.deadletterqueue.group.enable", "true"));
-        set(LETTERS, "dead");
-        set("errors.deadletterqueue.copy.record.enable", "true");
+        wantLetters();
         set("share.delivery.count.limit", "2");
         send("a", "b", "c");
         Worker worker = new Worker(Map.of()).gets("a:1 b:1 c:1").commits(REJECT, RELEASE, ACCEPT);
         worker.gets("b:2").commits(RELEASE);
         awaitNoLag();
+        expect(List.of("a letters 0 1", "b letters 1 2"), readLetters());
+    }
+
+    // With defaults, a worker holds jobs of several nodes when one kills it. Closing acknowledges none of
+    // them, and ends its sessions as a crash does, but its successor need not wait for its expulsion.
+    void poison() throws Exception {
+        wantLetters();
+        set(LOCK, "30000");
+        send(IntStream.range(0, 90).mapToObj(job -> "" + job).toArray(String[]::new));
+        List<String> poisonous = List.of("17", "44", "71");
+        var done = new HashSet<String>();
+        while (done.isEmpty() || hasLag()) {
+            try (var consumer = new Worker(Map.of("share.acknowledgement.mode", "implicit")).consumer) {
+                life:
+                while (done.isEmpty() || hasLag()) {
+                    for (var job : consumer.poll(Duration.ofMillis(200))) {
+                        if (poisonous.contains(job.value())) {
+                            break life;
+                        }
+                        done.add(job.value());
+                    }
+                }
+            }
+        }
+        expect(poisonous, readLetters().stream().map(letter -> letter.split(" ")[0]).sorted().toList());
+        expect(87, done.size());
+    }
+
+    void wantLetters() throws Exception {
+        createTopic("dead", 1, Map.of("errors.deadletterqueue.group.enable", "true"));
+        set(LETTERS, "dead");
+        set("errors.deadletterqueue.copy.record.enable", "true");
+    }
+
+    static List<String> readLetters() {
         List<String> letters = new ArrayList<>();
         try (var reader = reader(Map.of("auto.offset.reset", "earliest"))) {
             TopicPartition dead = new TopicPartition("dead", 0);
@@ -179,7 +217,7 @@ public class Shares {
                         " ", letter.value(), header(letter, "group"), header(letter, "offset"), header(letter, "delivery.count"))));
             }
         }
-        expect(List.of("a letters 0 1", "b letters 1 2"), letters);
+        return letters;
     }
 
     void mistakes() throws Exception {
@@ -256,7 +294,7 @@ public class Shares {
 
     boolean hasLag() throws Exception {
         var offsets = admin.listShareGroupOffsets(Map.of(name, new ListShareGroupOffsetsSpec())).all().get();
-        return !offsets.get(name).get(new TopicPartition(name, 0)).lag().equals(Optional.of(0L));
+        return offsets.get(name).values().stream().filter(start -> start != null && start.lag().equals(Optional.of(0L))).count() < partitions;
     }
 
     void awaitNoLag() throws Exception {
@@ -265,8 +303,8 @@ public class Shares {
         }
     }
 
-    static void createTopic(String topic, Map<String, String> configs) throws Exception {
-        admin.createTopics(List.of(new NewTopic(topic, Optional.of(1), Optional.empty()).configs(configs))).all().get();
+    static void createTopic(String topic, int count, Map<String, String> configs) throws Exception {
+        admin.createTopics(List.of(new NewTopic(topic, Optional.of(count), Optional.empty()).configs(configs))).all().get();
     }
 
     static Map<String, Object> settings(Map<String, Object> own) {

@@ -20,6 +20,17 @@ async fn javas_share_consumer_and_kafkas_scripts_work_with_share_groups() {
     scripts_work(&scripts, &address, folder.path());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Kafka's clients; runs in .ci/run"]
+async fn only_the_jobs_that_kill_javas_workers_become_letters() {
+    let Some(java) = ClientProgram::install(JAVA) else { return };
+    let cluster = Cluster::start_for_kafka("").await;
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("Shares.java");
+    std::fs::write(&program, include_str!("Shares.java")).unwrap();
+    printed(java.command_instead(&program).arg(cluster.kafka_addresses()).arg("poison"), "");
+}
+
 /// Reads the five records that the program has left in the topic `modes`.
 fn scripts_work(scripts: &ClientProgram, address: &str, folder: &Path) {
     let shared = share_classes(scripts, &["--bootstrap-server", address], &folder.join("classes"));
