@@ -69,6 +69,8 @@ auth:
   mode: open
   # Principals to which no ACL applies, such as User:admin.
   superUsers: []
+  # Put before the name in a token, such as "oidc:". Without it, a token with a super user's name has that user's rights.
+  oidcPrincipalPrefix: ""
 
 kafka:
   # With a certificate, Kafka's clients get port 9093. SASL_SSL takes passwords and tokens there, and SSL takes certificates.

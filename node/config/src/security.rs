@@ -84,6 +84,21 @@ fn principals() -> Legal<Vec<String>> {
     }
 }
 
+/// Without its colon, the prefix `ad` would make `admin` of the name `min`.
+fn name_prefix() -> Legal<String> {
+    let is_word = |word: &str| {
+        (1..=32).contains(&word.len())
+            && word.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+    };
+    Legal {
+        words: "up to 32 of a-z, 0-9 and -, and then a colon, such as \"oidc:\"; or empty"
+            .to_owned(),
+        holds: Box::new(move |prefix| {
+            prefix.is_empty() || prefix.strip_suffix(':').is_some_and(is_word)
+        }),
+    }
+}
+
 /// Returns the file that a URL such as `file:///etc/my%20keys.json` names.
 pub(super) fn file_of_url(url: &str) -> Option<PathBuf> {
     let rest =
@@ -140,6 +155,9 @@ section! {
         oidc_ca_file: String = String::new(), any_text();
         /// Claim of a token that names its user.
         oidc_principal_claim: String = "sub".to_owned(), not_empty();
+        /// Put before the name in a token, so that it differs from those of passwords and
+        /// certificates. Empty: a token with a super user's name has that user's rights.
+        oidc_principal_prefix: String = String::new(), name_prefix();
         /// Claim of a token that names its roles, such as groups; dots lead to a nested claim, as
         /// in `realm_access.roles`. Empty: no token gives a role.
         oidc_roles_claim: String = String::new(), any_text();
@@ -147,6 +165,15 @@ section! {
 }
 
 impl AuthSection {
+    /// Returns whether a token can name a super user that is meant for a password or a certificate.
+    #[must_use]
+    pub fn tokens_can_name_super_users(&self) -> bool {
+        self.mode != AuthMode::Open
+            && !self.oidc_issuer.is_empty()
+            && self.oidc_principal_prefix.is_empty()
+            && !self.super_users.is_empty()
+    }
+
     /// Returns the file of the issuer's keys, if their URL names one.
     #[must_use]
     pub fn oidc_jwks_file(&self) -> Option<PathBuf> {
@@ -237,5 +264,22 @@ mod tests {
         for url in ["file://host/a", "file:a", "/a", "file:///a%2", "file:///a%ü"] {
             assert_eq!(file_of_url(url), None, "{url}");
         }
+    }
+
+    #[test]
+    fn a_prefix_ends_with_a_colon_and_ends_the_warning_about_super_users() {
+        let prefixes = ["", "oidc:", "ad", ":", "Role:"].map(str::to_owned);
+        let verdicts = prefixes.map(|prefix| (name_prefix().holds)(&prefix));
+        assert_eq!(verdicts, [true, true, false, false, false]);
+        let mut auth = AuthSection {
+            mode: AuthMode::Enforce,
+            super_users: vec!["User:admin".to_owned()],
+            ..AuthSection::default()
+        };
+        assert!(!auth.tokens_can_name_super_users());
+        auth.oidc_issuer = "issuer".to_owned();
+        assert!(auth.tokens_can_name_super_users());
+        auth.oidc_principal_prefix = "oidc:".to_owned();
+        assert!(!auth.tokens_can_name_super_users());
     }
 }

@@ -203,7 +203,11 @@ impl Sasl {
             OAUTHBEARER => {
                 let (acts_as, token) = bearer(token).ok_or_else(malformed)?;
                 let login = access.check_token(&token.into(), from).await?;
-                Some(login).filter(|it| ["", it.user()].contains(&acts_as)).ok_or_else(malformed)?
+                // A client knows its name as the token has it.
+                let prefix = access.settings().oidc_principal_prefix.as_str();
+                let in_token = login.user().strip_prefix(prefix).unwrap_or_default();
+                let is_own = ["", login.user(), in_token].contains(&acts_as);
+                is_own.then_some(login).ok_or_else(malformed)?
             }
             scram => {
                 let mechanism = Mechanism::VALUES.iter().find(|it| it.word() == scram);

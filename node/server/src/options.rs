@@ -72,6 +72,18 @@ pub(super) fn openness(config: &Config) -> Option<Note> {
     })
 }
 
+/// Returns the note of a node at which the issuer of tokens can make anybody a super user.
+pub(super) fn token_names(config: &Config) -> Option<Note> {
+    config.auth.tokens_can_name_super_users().then(|| Note {
+        subject: format!("tokens at node {}", config.node.id),
+        message: format!(
+            "a token whose claim {} equals a name in auth.super_users gets all rights: set \
+             auth.oidc_principal_prefix, as docs/certificates.md shows",
+            config.auth.oidc_principal_claim
+        ),
+    })
+}
+
 /// Describes the settings of `[auth]` on which the outcome of a call depends.
 fn auth_settings(auth: &AuthSection) -> String {
     let super_users: BTreeSet<&String> = auth.super_users.iter().collect();
@@ -89,9 +101,13 @@ fn auth_settings(auth: &AuthSection) -> String {
         "aud" => oidc_audience.clone(),
         claim => format!("{oidc_audience} in {claim}"),
     };
+    let name = match auth.oidc_principal_prefix.as_str() {
+        "" => oidc_principal_claim.clone(),
+        prefix => format!("{oidc_principal_claim} with the prefix {prefix:?}"),
+    };
     let tokens = match oidc_issuer.is_empty() {
         true => String::new(),
-        false => format!(", tokens of {oidc_issuer} for {audience} by {oidc_principal_claim}"),
+        false => format!(", tokens of {oidc_issuer} for {audience} by {name}"),
     };
     format!("mode {mode}, super users {super_users:?}, certificates by {certificate_name}{tokens}")
 }
@@ -168,6 +184,7 @@ pub(super) fn consensus(config: &Config) -> ConsensusOptions {
             .iter()
             .map(address_note)
             .chain(openness(config))
+            .chain(token_names(config))
             .collect(),
     }
 }

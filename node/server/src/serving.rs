@@ -164,6 +164,9 @@ impl<'a> Serving<'a> {
 }
 
 fn log_openness(config: &Config) {
+    if let Some(note) = options::token_names(config) {
+        tracing::warn!(why = note.message, "a token can name a super user");
+    }
     if let Some(note) = options::openness(config) {
         tracing::warn!(why = note.message, "this node is open");
     } else if !config.is_secured() {

@@ -57,6 +57,9 @@ WAYMARK_LISTEN_KAFKA_LISTENERS: {{ printf "[%s]" (join ", " .) | quote }}
 {{- if ne ((.Values.auth).mode | default "open") "open" }}
 WAYMARK_AUTH_MODE: {{ .Values.auth.mode }}
 {{- end }}
+{{- with (.Values.auth).oidcPrincipalPrefix }}
+WAYMARK_AUTH_OIDC_PRINCIPAL_PREFIX: {{ quote . }}
+{{- end }}
 {{- with (.Values.auth).superUsers }}
 WAYMARK_AUTH_SUPER_USERS: {{ toJson . }}
 {{- end }}

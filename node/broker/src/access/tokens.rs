@@ -95,7 +95,8 @@ impl<'a> Jwt<'a> {
         #[allow(clippy::cast_possible_truncation, reason = "the cast saturates")]
         let millis = |name: &str| claims[name].as_f64().map(|seconds| (seconds * 1_000.0) as i64);
         let user = claims[claim].as_str().filter(|name| is_user_name(name));
-        match (millis("exp"), user) {
+        let user = user.map(|name| format!("{}{name}", settings.oidc_principal_prefix));
+        match (millis("exp"), user.as_deref().filter(|name| is_user_name(name))) {
             _ if claims["iss"] != *issuer => Err(format!("its claim iss is not {issuer:?}")),
             _ if named.is_null() => Err(format!(
                 "it has no claim {audience_claim}: ask the issuer for an audience, or name the \
@@ -175,5 +176,26 @@ impl AccessControl {
         if let Some(source) = self.parts.token_keys.as_deref() {
             self.tokens.keep_fresh(source, self.settings().oidc_jwks_file().is_some()).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn principal(prefix: &str, name: &str) -> Option<String> {
+        let claims = serde_json::json!({ "iss": "", "aud": "", "exp": 1, "sub": name });
+        let token = Jwt { header: Value::Null, claims, signed: "", signature: Vec::new() };
+        let settings =
+            AuthSection { oidc_principal_prefix: prefix.to_owned(), ..AuthSection::default() };
+        token.login(&settings, 0).ok().map(|login| login.principal().to_string())
+    }
+
+    #[test]
+    fn a_prefix_keeps_the_name_of_a_token_apart_from_a_super_users() {
+        assert_eq!(principal("", "admin").unwrap(), "User:admin");
+        assert_eq!(principal("oidc:", "admin").unwrap(), "User:oidc:admin");
+        assert_eq!(principal("oidc:", ""), None);
+        assert_eq!(principal("oidc:", &"a".repeat(512)), None);
     }
 }
