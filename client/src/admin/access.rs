@@ -167,7 +167,8 @@ impl Admin {
             .into())
     }
 
-    /// Returns the newest 4,096 changes of users, ACLs, quotas and topics, oldest first.
+    /// Returns up to 4,096 changes of users, ACLs, quotas and topics, oldest first. A missing
+    /// `sequence` is a change that the full history has dropped.
     ///
     /// # Errors
     /// Without the right to describe the cluster, or when no node answers in time.

@@ -94,7 +94,10 @@ impl AuditEntry {
             "refusal" | "failed_login" => text("reason"),
             "read" | "write" => format!("topic {}", text("topic")),
             "gap" => {
-                format!("{} are missing: {}", text("missing"), text("cause")).replace('_', " ")
+                let gap = format!("{} are missing: {}", text("missing"), text("cause"));
+                let mut parts = vec![gap.replace('_', " "), text("source"), text("action")];
+                parts.retain(|part| !part.is_empty());
+                parts.join(", ")
             }
             "start" => format!("node {} begins to record", text("node")),
             "stop" => format!("node {} stops recording", text("node")),

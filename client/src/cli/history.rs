@@ -28,15 +28,45 @@ pub(super) async fn run(
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
     let mut changes = admin.history().await?;
-    changes.drain(..changes.len().saturating_sub(arguments.limit.unwrap_or(usize::MAX)));
-    context.out.either(&HistoryReport { changes }, |HistoryReport { changes }| {
-        let mut rows = table(["time", "principal", "client", "address", "change"]);
-        for it in changes {
-            let texts =
-                [&rfc3339(it.time_ms), &it.principal, &it.client_id, &it.address, &it.change];
-            rows.add_row(texts);
-        }
-        if changes.is_empty() { "no change is recorded".to_owned() } else { rendered(&rows) }
-    })?;
+    let skipped = changes.len().saturating_sub(arguments.limit.unwrap_or(usize::MAX));
+    let before = changes.drain(..skipped).next_back().map_or(0, |change| change.sequence);
+    context
+        .out
+        .either(&HistoryReport { changes }, |report| history_text(&report.changes, before))?;
     Ok(Exit::Done)
+}
+
+/// `before` is the number of the last change that is kept but not shown, or 0.
+fn history_text(changes: &[HistoryEntry], mut before: i64) -> String {
+    let mut rows = table(["time", "principal", "client", "address", "change"]);
+    for HistoryEntry { sequence, time_ms, principal, client_id, address, change } in changes {
+        let dropped = sequence.saturating_sub(before).saturating_sub(1);
+        if dropped > 0 {
+            let gap = format!("gap: the full history has dropped {dropped} of its changes");
+            rows.add_row(["-", "-", "-", "-", gap.as_str()].map(str::to_owned));
+        }
+        rows.add_row([&rfc3339(*time_ms), principal, client_id, address, change]);
+        before = *sequence;
+    }
+    if changes.is_empty() { "no change is recorded".to_owned() } else { rendered(&rows) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dropped_changes_show_as_gaps_and_those_beyond_the_limit_do_not() {
+        let changes = [3, 4, 10].map(|sequence| HistoryEntry {
+            sequence,
+            time_ms: 0,
+            principal: String::new(),
+            client_id: String::new(),
+            address: String::new(),
+            change: String::new(),
+        });
+        let text = history_text(&changes, 0);
+        assert!(text.contains("dropped 2 ") && text.contains("dropped 5 "), "{text}");
+        assert_eq!(history_text(&changes, 2).matches("gap").count(), 1);
+    }
 }

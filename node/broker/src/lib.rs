@@ -200,6 +200,8 @@ struct BrokerCore {
     producer_ids: tokio::sync::Mutex<Option<ProducerIds>>,
     follower_leases: follower_leases::FollowerLeases,
     holds: RetentionHolds,
+    /// The records that retention has taken from the audit topic early, until a gap counts them.
+    displaced_audit_records: Mutex<u64>,
     erasures: compaction::Erasures,
     backup_checks: Mutex<backup_checks::LastChecks>,
     bucket_status: Mutex<tiering::BucketStatus>,
@@ -253,6 +255,7 @@ impl Broker {
             producer_ids: tokio::sync::Mutex::default(),
             follower_leases: Mutex::default(),
             holds: RetentionHolds::default(),
+            displaced_audit_records: Mutex::default(),
             erasures: compaction::Erasures::default(),
             backup_checks: Mutex::default(),
             bucket_status: Mutex::default(),

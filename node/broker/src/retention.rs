@@ -11,7 +11,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
-use waymark_node_consensus::{PeerInfo, Shard};
+use waymark_node_consensus::{PeerInfo, ProposeError, Shard};
+use waymark_node_state::access::is_audit_topic_id;
 use waymark_node_state::command::LogStartRise;
 use waymark_node_state::share::ShareKey;
 use waymark_node_state::tiering::RemoteLog;
@@ -78,6 +79,7 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
         all.map(|(at, view)| (at, log_bounds(state, at, &view), view.settings.clone())).collect()
     });
     let (mut items, mut early) = (Vec::new(), BTreeSet::new());
+    let mut displaced = 0;
     for (at, log, settings) in partitions {
         let mut segments = dated_by_bundles(shard, at);
         let horizon = horizon(&settings, clock);
@@ -98,6 +100,9 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
         if was_appended_lately(shard, at, to, &segments, horizon).await {
             early.insert(at.topic);
         }
+        if is_audit_topic_id(at.topic) {
+            displaced += unexpired_records(&segments, log.start, to, horizon);
+        }
         // A reset may lower the floor before this proposal is applied. The proposal must then keep
         // the records that the reset relies on.
         items.push(LogStartRise { at, to, floor_seen: Some(log.floor.unwrap_or(i64::MAX)) });
@@ -107,7 +112,11 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
     }
     let partitions = items.len();
     let deadline = Instant::now() + PROPOSAL_TIME;
-    match shard.propose(Command::AdvanceLogStart { items }, deadline).await {
+    let outcome = shard.propose(Command::AdvanceLogStart { items }, deadline).await;
+    if matches!(outcome, Ok(_) | Err(ProposeError::OutcomeUnknown(_))) {
+        *core.displaced_audit_records.lock() += displaced;
+    }
+    match outcome {
         Ok(_) => {
             mark!("log-trimmed");
             tracing::info!(shard = %shard.id(), partitions, "removed old segments");
@@ -117,6 +126,15 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
             tracing::debug!(shard = %shard.id(), %error, "cannot remove old segments yet")
         }
     }
+}
+
+/// Counts the offsets between two log starts whose segments are not too old.
+fn unexpired_records(segments: &[SegmentInfo], from: i64, to: i64, horizon: Option<i64>) -> u64 {
+    let going = segments.iter().filter(|segment| (from + 1..=to).contains(&segment.next_offset));
+    going
+        .filter(|segment| horizon.is_none_or(|horizon| segment.max_timestamp >= horizon))
+        .map(|segment| segment.next_offset.abs_diff(segment.base_offset.max(from)))
+        .sum()
 }
 
 /// Returns the segments of both tiers. A bundle has its date in place of its largest timestamp.
@@ -424,6 +442,13 @@ mod tests {
         let parts = segments(&[(1, 10), (1, 90), (1, 20), (1, 100)]);
         let start = new_log_start(&parts, unheld_from(0), &settings(None, Some(50)), Some(100));
         assert_eq!(start, Some(10), "a run from the oldest on, without gaps");
+    }
+
+    #[test]
+    fn only_records_that_go_before_their_time_count_as_displaced() {
+        let parts = segments(&[(1, 10), (1, 90), (1, 95)]);
+        assert_eq!(unexpired_records(&parts, 3, 20, Some(50)), 10);
+        assert_eq!(unexpired_records(&parts, 3, 20, None), 17);
     }
 
     #[test]

@@ -319,7 +319,7 @@ impl ShardState {
             self.deleted.record(topic, at.index);
         }
         if catalog.metadata_version() != before {
-            record.into_iter().for_each(|record| catalog.access.record(record));
+            record.into_iter().for_each(|record| catalog.record(record));
             effects.push(Effect::CatalogChanged);
         }
         reply

@@ -42,6 +42,7 @@ mod audit_topic;
 mod credential;
 mod decision;
 mod duties;
+mod history;
 mod limit;
 mod old_passwords;
 mod quota;
@@ -64,6 +65,7 @@ pub use self::audit_topic::{
 pub use self::credential::{Credential, Credentials, Mechanism};
 pub use self::decision::Principals;
 pub use self::duties::{MAX_OWNED_ACLS, OPERATIONS_NAME, OWNED, Ownership};
+pub use self::history::action_of;
 pub use self::limit::{MAX_LIMITS, TenantLimit, TenantLimits};
 pub use self::old_passwords::{KeptPassword, MAX_OLD_PASSWORDS, OldPasswordChange};
 pub use self::quota::{QuotaEntity, Quotas, Rate, Rates};
@@ -188,7 +190,7 @@ pub struct AccessState {
     pub quotas: Quotas,
     /// The limits of tenants.
     pub limits: TenantLimits,
-    /// The newest changes, by their numbers from 1.
+    /// The changes that are kept, by their numbers from 1. The older half may have gaps.
     pub history: BTreeMap<u64, AuditRecord>,
     /// The audit topic, if the cluster has one.
     pub audit_topic: Option<AuditTopic>,

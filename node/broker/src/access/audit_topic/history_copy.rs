@@ -43,19 +43,21 @@ fn records_of(
 ) -> HistoryRecords {
     let end = to.unwrap_or(HistoryPosition { number: access.last_to_copy() + 1, part: 0 });
     let mut copy = HistoryRecords { to: from, ..HistoryRecords::default() };
-    let oldest = access.history.keys().next().copied().unwrap_or(0);
-    if from < end && from.number < oldest {
-        copy.to = end.min(HistoryPosition { number: oldest, part: 0 });
-        copy.missing = copy.to.number - from.number;
-        let gap = GapCause::HistoryFull.gap_of(EventClass::Change).with("index", from.number);
-        if !mutants::planted!("audit-overtaken-silently") {
-            copy.records.push(gap.record(now_ms, origin, copy.missing));
-        }
-    }
     let mut bytes = 0;
     while copy.to < end && (to.is_some() || bytes < BATCH_BYTES) {
         let HistoryPosition { number, part } = copy.to;
-        let Some(record) = access.history.get(&number) else { break };
+        let Some((&kept, record)) = access.history.range(number..).next() else { break };
+        if kept > number {
+            copy.to = end.min(HistoryPosition { number: kept, part: 0 });
+            let missing = copy.to.number - number;
+            copy.missing += missing;
+            let gap = GapCause::HistoryFull.gap_of(EventClass::Change).with("index", number);
+            bytes += gap.bytes();
+            if !mutants::planted!("audit-overtaken-silently") {
+                copy.records.push(gap.record(now_ms, origin, missing));
+            }
+            continue;
+        }
         let parts = record.parts();
         let mut fields = JsonFields::of_type("change")
             .with_author(record)
@@ -150,6 +152,7 @@ mod tests {
     fn copied(from: u64, to: Option<u64>) -> (Vec<String>, u64) {
         let mut access = AccessState::default();
         (0..HISTORY + 10).for_each(|_| access.record(AuditRecord::default()));
+        access.history.retain(|number, _| !(21..24).contains(number));
         let copy = records_of((&access, &JsonFields::default()), at(from), to.map(at), 0);
         let described = |record: &PlainRecord| {
             let fields: Value = serde_json::from_slice(record.value.as_ref().unwrap()).unwrap();
@@ -168,5 +171,12 @@ mod tests {
         assert_eq!(copied(4, Some(6)), (vec!["gap 4 2".to_owned()], 6));
         assert_eq!(copied(4, Some(4)), (Vec::new(), 4));
         assert_eq!(copied(11, Some(12)), (vec!["change 11 1".to_owned()], 12));
+    }
+
+    #[test]
+    fn the_copy_passes_a_gap_in_the_middle_of_the_history() {
+        assert_eq!(copied(20, Some(30)).0, ["change 20 1", "gap 21 3"]);
+        assert_eq!(copied(20, Some(30)).1, 30);
+        assert_eq!(copied(22, None).0, ["gap 22 2", "change 24 1"]);
     }
 }

@@ -208,6 +208,8 @@ impl AuditTasks {
     /// Writes all events that wait, and returns whether it could.
     async fn drain(&self, writer: &AuditWriter) -> bool {
         let mut outbox = self.outbox.lock().await;
+        let displaced = std::mem::take(&mut *writer.0.displaced_audit_records.lock());
+        self.recorder.queue.lock().note_gap(GapCause::TopicFull, EventClass::Change, displaced);
         while !(outbox.is_empty() && self.recorder.queue.lock().is_empty()) {
             let written = Box::pin(outbox.write(writer, &self.recorder.queue)).await;
             let Some(written) = noted(&self.events_fail, written) else { return false };

@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 use waymark_node_base::mutants;
-use waymark_node_state::access::Operation;
+use waymark_node_state::access::{Operation, action_of};
 use waymark_proto::ids::TopicId;
 
 use super::json::JsonFields;
-use super::queue::{AuditEvent, EventClass, EventQueue};
+use super::queue::{AuditEvent, AuditSource, EventClass, EventQueue};
 use crate::access::Caller;
 use crate::access::change_text::cut_for_history;
 
@@ -60,9 +60,10 @@ impl Recorder {
         drop((uses, connections));
     }
 
-    fn push(&self, class: EventClass, fields: JsonFields) {
+    fn push(&self, class: EventClass, source: AuditSource, fields: JsonFields) {
         if self.is_on() {
-            self.queue.lock().push(class, AuditEvent { fields, at: Instant::now(), count: 1 });
+            let event = AuditEvent { fields, at: Instant::now(), count: 1 };
+            self.queue.lock().push(class, source, event);
         }
     }
 
@@ -74,14 +75,16 @@ impl Recorder {
 
     /// Records that this node begins or ends its recording.
     pub(super) fn mark(&self, kind: &str) {
-        self.push(EventClass::Change, JsonFields::of_type(kind));
+        self.push(EventClass::Change, AuditSource::new("", kind), JsonFields::of_type(kind));
     }
 
     pub(in crate::access) fn change(&self, caller: &Caller, change: &str, outcome: &str) {
+        let source = AuditSource::new(caller.login.principal(), action_of(change));
         // The topic would refuse a batch with a huge name, and all later events would wait for it.
         let change = cut_for_history(change);
         let fields = JsonFields::of_type("change").with_caller(caller);
-        self.push(EventClass::Change, fields.with("change", change).with("outcome", outcome));
+        let fields = fields.with("change", change).with("outcome", outcome);
+        self.push(EventClass::Change, source, fields);
     }
 
     /// Records a read or a write if it is the principal's first of this topic in this hour.
@@ -114,7 +117,7 @@ impl Recorder {
             uses.count += 1;
         }
         let fields = JsonFields::of_type(operation.word()).with_caller(caller).with("topic", name);
-        self.push(EventClass::Use, fields);
+        self.push(EventClass::Use, AuditSource::new(principal, operation.word()), fields);
     }
 
     /// Returns whether this is the first request of a caller on its connection in this hour.

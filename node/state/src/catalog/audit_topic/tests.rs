@@ -186,3 +186,30 @@ fn the_copy_of_a_full_history_begins_with_its_oldest_change() {
     let start = cluster.access().audit_topic.unwrap().batch.from.number;
     assert_eq!(cluster.access().history.keys().next(), Some(&start));
 }
+
+#[test]
+fn a_flood_displaces_only_its_own_kind_from_the_history_once_the_feature_is_active() {
+    let oldest = |active: Option<Feature>| {
+        let mut cluster = AuditedCatalog::new();
+        let features = active.into_iter().collect();
+        cluster.plain(CatalogCommand::ActivateFeatures { features }).unwrap();
+        let rare = [("ann", "alter topic a"), ("bob", "delete topic b")];
+        let flood = std::iter::repeat_n(("bob", "alter topic c"), HISTORY + 5);
+        for (principal, change) in rare.into_iter().chain(flood) {
+            let record = AuditRecord {
+                principal: principal.to_owned(),
+                change: change.to_owned(),
+                ..AuditRecord::default()
+            };
+            cluster.0.catalog.as_mut().unwrap().record(record);
+        }
+        cluster.change(enable()).unwrap();
+        let access = cluster.access();
+        let numbers = Vec::from_iter(access.history.keys().copied().take(3));
+        assert_eq!(access.history.len(), HISTORY);
+        assert_eq!(access.audit_topic.unwrap().batch.from.number, numbers[0]);
+        numbers
+    };
+    assert_eq!(oldest(None), [9, 10, 11]);
+    assert_eq!(oldest(Some(Feature::Allowances)), [1, 2, 11]);
+}
