@@ -210,6 +210,12 @@ impl OffsetAdmin for Guard {
         let mut commits = if is_refused {
             let skipped = Failure::new(FailureCode::NotAttempted, "another item was denied");
             Commits { verdicts: vec![Err(skipped); commit.items.len()], read_token: Bytes::new() }
+        } else if let Some(moves) = self.moves_of(&commit) {
+            let is_stored = |commits: &Commits, position: usize| {
+                commits.verdicts.get(position).is_some_and(Result::is_ok)
+            };
+            let committing = self.parts().admin.commit_offsets(commit, deadline);
+            self.auditing_moves(moves, committing, is_stored).await?
         } else {
             self.parts().admin.commit_offsets(commit, deadline).await?
         };

@@ -201,8 +201,16 @@ impl GroupCoordinator for Guard {
         for reset in &moves {
             self.check_id(Read, reset.at.topic).await?;
         }
+        let mut offsets: Vec<_> = moves.iter().map(|reset| (reset.at, reset.to)).collect();
+        let asked = self.reset_lines(group, &offsets, &[]);
+        let made = move |outcome: &ResetOutcome| {
+            for ((_, offset), stored) in offsets.iter_mut().zip(&outcome.after) {
+                *offset = *stored;
+            }
+            self.reset_lines(group, &offsets, &outcome.before)
+        };
         let moved = self.parts().groups.reset(group, moves, order, deadline);
-        self.auditing(&format!("move offsets of group {group:?}"), moved).await
+        self.auditing_reset(&asked, moved, made).await
     }
 
     async fn past(

@@ -11,10 +11,27 @@ use waymark_proto::ids::{TopicId, TopicPartition};
 use super::Operation::{
     Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
 };
+use super::audit::ChangeInFlight;
+use super::offset_moves::OffsetMoves;
 use super::{Guard, Resource};
 use crate::admin::{DescribedMirror, GroupOffsets, MirrorAdmin, MirrorRequest};
 
 impl Guard {
+    /// Words the records that an import deletes or skips.
+    fn losses_by(&self, import: &Import) -> Vec<String> {
+        let Import { at, expected_end: end, .. } = *import;
+        let mirror = || format!("the mirror {}/{}", self.name_of(at.topic), at.partition.0);
+        let below = import.log_start.min(end);
+        let mut losses = Vec::new();
+        if below > self.parts().logs.marks(at).map_or(0, |marks| marks.log_start) {
+            losses.push(format!("delete records of {} below {below}", mirror()));
+        }
+        if import.skips {
+            losses.push(format!("skip records of {} from offset {end} on", mirror()));
+        }
+        losses
+    }
+
     /// Checks the rights to a change, and words it for the history.
     async fn check_mirror_change(&self, request: &MirrorRequest) -> Result<String, Failure> {
         let (topic, change) = match request {
@@ -84,13 +101,14 @@ impl MirrorAdmin for Guard {
             self.check_id(operation, at.topic).await?;
         }
         let _share = self.take_share(import.batches.iter().map(|batch| batch.len()).sum())?;
-        let skipped_from = import.skips.then_some(import.expected_end);
+        let losses = self.losses_by(&import);
+        let lines: Vec<&str> = losses.iter().map(String::as_str).collect();
+        let in_flight = ChangeInFlight::outside_history(&self.control.audit, &self.caller, &lines);
         let importing = self.parts().admin.import_batches(import, deadline);
         let importing = importing.inspect_ok(|()| self.note_use(Write, at.topic));
-        let Some(from) = skipped_from else { return importing.await };
-        let (topic, partition) = (self.name_of(at.topic), at.partition.0);
-        let what = format!("skip records of the mirror {topic}/{partition} from offset {from} on");
-        self.auditing(&what, importing).await
+        let outcome = importing.await;
+        in_flight.end(&outcome);
+        outcome
     }
 
     async fn confirm_verified(
@@ -124,6 +142,12 @@ impl MirrorAdmin for Guard {
         for item in &import.items {
             self.check_id(Read, item.at.topic).await?;
         }
-        self.parts().admin.import_offsets(import, deadline).await
+        let offsets = import.items.iter().map(|item| (item.at, Some(item.offset)));
+        let moves = OffsetMoves::new(&import.group, offsets, import.takes_over);
+        let importing = self.parts().admin.import_offsets(import, deadline);
+        self.auditing_moves(moves, importing, |stored, position| {
+            stored.get(position) == Some(&true)
+        })
+        .await
     }
 }

@@ -148,8 +148,10 @@ impl Guard {
             self.check_id(Read, at.topic).await?;
         }
         let shares = self.shares(None)?;
+        let moves: Vec<_> = offsets.iter().map(|(at, offset)| (*at, Some(*offset))).collect();
+        let asked = self.reset_lines(group, &moves, &[]);
         let altered = shares.alter_offsets(group, offsets, actor, deadline);
-        self.auditing(&format!("move offsets of group {group:?}"), altered).await
+        self.auditing_reset(&asked, altered, |_: &()| asked.clone()).await
     }
 
     /// Deletes the start offsets of an empty share group. Returns the topics that had any.

@@ -16,6 +16,7 @@
 //! | `tenant_limits` | who sees the limits of tenants, and the rules for their values |
 //! | `quotas` | rates, and each principal's share of memory |
 //! | `audit`, `recent_refusals`, `change_text` | the log target `audit`, its limits, and its words |
+//! | `offset_moves` | the audit of resets, with their offsets |
 //! | `audit_topic` | what the audit topic gets, and how it is written |
 //! | `store` | the catalog, as all of these see it |
 
@@ -40,6 +41,7 @@ mod guarded_shares;
 mod guarded_transactions;
 mod imported_keys;
 mod management;
+mod offset_moves;
 mod old_logins;
 mod old_passwords;
 mod owners;

@@ -11,14 +11,14 @@ use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 use waymark_node_base::mutants;
 use waymark_node_state::access::{Operation, action_of};
-use waymark_proto::ids::TopicId;
+use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::json::JsonFields;
 use super::queue::{AuditEvent, AuditSource, EventClass, EventQueue};
 use crate::access::Caller;
 use crate::access::change_text::cut_for_history;
 
-/// The most uses, and the most connections, that are remembered. Beyond that, all are forgotten,
+/// The most uses, connections or commits that are remembered. Beyond that, all are forgotten,
 /// which repeats records and omits none.
 const MOST_REMEMBERED: usize = 200_000;
 
@@ -40,6 +40,8 @@ pub(in crate::access) struct Recorder {
     uses: RwLock<Uses>,
     /// The fingerprints of this hour's connections whose every request presents the credential.
     connections: RwLock<BTreeSet<u64>>,
+    /// This hour's last offsets of non-members, by fingerprint of connection, group and partition.
+    commits: Mutex<BTreeMap<u64, Option<i64>>>,
     pub(super) queue: Mutex<EventQueue>,
 }
 
@@ -57,7 +59,8 @@ impl Recorder {
         // They are freed outside of the locks.
         let uses = std::mem::take(&mut *self.uses.write());
         let connections = std::mem::take(&mut *self.connections.write());
-        drop((uses, connections));
+        let commits = std::mem::take(&mut *self.commits.lock());
+        drop((uses, connections, commits));
     }
 
     fn push(&self, class: EventClass, source: AuditSource, fields: JsonFields) {
@@ -131,6 +134,26 @@ impl Recorder {
             connections.clear();
         }
         connections.insert(key)
+    }
+
+    /// Returns whether a non-member's offset goes back, or is its connection's first in this hour.
+    pub(in crate::access) fn may_be_reset(
+        &self,
+        caller: &Caller,
+        group: &str,
+        at: TopicPartition,
+        offset: Option<i64>,
+    ) -> bool {
+        if !self.is_on() {
+            return false;
+        }
+        let connection = (caller.login.principal(), caller.address);
+        let key = fingerprint((connection, group, at.topic.0, at.partition.0));
+        let mut commits = self.commits.lock();
+        if commits.len() >= MOST_REMEMBERED {
+            commits.clear();
+        }
+        commits.insert(key, offset).is_none_or(|last| offset < last)
     }
 
     pub(in crate::access) fn login(&self, caller: &Caller, listener: &str, method: &str) {
