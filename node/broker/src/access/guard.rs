@@ -222,7 +222,7 @@ impl Guard {
     }
 
     /// Logs a change that the history lacks, if it has succeeded. The audit topic gets it too.
-    pub(super) fn logged<T>(&self, change: &str, done: Result<T, Failure>) -> Result<T, Failure> {
+    pub(crate) fn logged<T>(&self, change: &str, done: Result<T, Failure>) -> Result<T, Failure> {
         done.inspect(|_| self.control.audit.changed_outside_history(&self.caller, change))
     }
 

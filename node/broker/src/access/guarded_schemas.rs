@@ -9,10 +9,10 @@ use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::schemas::{StoredSchema, SubjectSettings};
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::schemas::{RegistryMode, SchemaDefinition, SchemaKey};
+use waymark_proto::schemas::{RegistryError, RegistryMode, SchemaDefinition, SchemaKey};
 
 use super::Operation::{Alter, AlterConfigs, Delete, Describe, Write};
-use super::denial::denial_of_hidden_topic;
+use super::denial::{denial, denial_of_hidden_topic};
 use super::{Guard, Resource};
 use crate::refusal::failure;
 use crate::schemas::{
@@ -39,7 +39,7 @@ impl Guard {
     }
 
     fn may_read_schema(&self, key: SchemaKey) -> Result<bool, Failure> {
-        if !self.is_enforced() {
+        if self.is_exempt {
             return Ok(true);
         }
         let registry = self.registry(None)?;
@@ -57,7 +57,8 @@ impl Guard {
     }
 
     fn may_describe_any(&self, subjects: &BTreeSet<String>) -> Result<bool, Failure> {
-        let mut verdicts = subjects.iter().map(|subject| self.may(Describe, topic_of(subject)));
+        let mut verdicts =
+            subjects.iter().map(|subject| self.acls_allow(Describe, topic_of(subject)));
         verdicts.find(|verdict| *verdict != Ok(false)).unwrap_or(Ok(false))
     }
 
@@ -96,13 +97,45 @@ impl Guard {
     ) -> Result<(i32, Arc<StoredSchema>), Failure> {
         let registry = self.registry(None)?;
         let found = registry.schema(key, deadline).await?;
+        if !self.is_enforced() {
+            if self.may_read_schema(key) == Ok(false) {
+                self.audit_denied_schema(&registry, found.0);
+            }
+            return Ok(found);
+        }
         if self.may_read_schema(key)? || mutants::planted!("id-skips-acl") {
             return Ok(found);
         }
         // One of the caller's subjects may have got the schema a moment ago.
         registry.catch_up(deadline).await?;
-        let denial = || denial_of_hidden_topic(&self.caller.login, Describe);
-        self.may_read_schema(key)?.then_some(found).ok_or_else(denial)
+        if self.may_read_schema(key)? {
+            return Ok(found);
+        }
+        self.audit_denied_schema(&registry, found.0);
+        Err(denial_of_hidden_topic(&self.caller.login, Describe))
+    }
+
+    /// Gives the audit the id, and the topic and the cure that the caller may not learn.
+    fn audit_denied_schema(&self, registry: &Schemas, id: i32) {
+        let subjects = registry.subjects_needing(SchemaKey::Id(id), 1).unwrap_or_default();
+        let topic = topic_of(subjects.first().map_or("", String::as_str));
+        let login = &self.caller.login;
+        let denying = self.control.read(|state| {
+            state.deciding(login.principals(), Describe, topic).filter(|acl| acl.denies).cloned()
+        });
+        let cause = denial(login, Describe, topic, denying.ok().flatten().as_ref());
+        let why = format!("schema id {id}: {}", cause.message);
+        self.control.audit.denied(&self.caller, topic.name, &why, self.is_enforced());
+    }
+
+    /// Says whose version pins one of the caller's. The name of a hidden subject stays hidden.
+    fn pin_text(&self, pin: &SubjectVersion) -> String {
+        let SubjectVersion { subject, number, stored, .. } = pin;
+        let place = match self.may(Describe, topic_of(subject)) {
+            Ok(true) => format!("as version {number} of subject \"{subject:.100}\""),
+            _ => "in a subject that you may not describe".to_owned(),
+        };
+        format!("; {:.100} has registered id {} {place}", stored.author, stored.id)
     }
 
     /// Returns the text of a schema that the caller has got: for Protobuf, a descriptor or a file.
@@ -242,7 +275,13 @@ impl Guard {
         let shown = &numbers[..numbers.len().min(100)];
         let what = format!("{verb} the versions {shown:?} of subject {subject:?}");
         let registry = self.registry(Some(&what))?;
-        self.logging(&what, registry.delete(subject, &numbers, is_permanent, deadline)).await
+        let deleting = registry.delete(subject, &numbers, is_permanent, deadline);
+        let Err(mut refusal) = self.logging(&what, deleting).await else { return Ok(()) };
+        if refusal.actual == Some(RegistryError::ReferenceExists as i64) {
+            let pins = registry.pinning(subject, &numbers, is_permanent).unwrap_or_default();
+            refusal.message.extend(pins.iter().map(|pin| self.pin_text(pin)));
+        }
+        Err(refusal)
     }
 
     /// Changes the settings of a subject, or with an empty name those of the registry.

@@ -43,7 +43,7 @@ fn offset_text(offset: Option<i64>) -> String {
 
 impl Guard {
     /// Words a reset, in as many lines as it needs. `before` has the former offsets, or nothing.
-    pub(super) fn reset_lines(
+    pub(crate) fn reset_lines(
         &self,
         group: &str,
         offsets: &[NewOffset],

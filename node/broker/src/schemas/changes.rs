@@ -31,6 +31,15 @@ impl SettingsChange {
         if is_read_only && new.compatibility != old.compatibility {
             return Err(NotPermitted.because("the mode is READONLY: set READWRITE first"));
         }
+        let opens_subject = !subject.is_empty()
+            && new.mode != old.mode
+            && new.mode == Some(RegistryMode::ReadWrite);
+        if opens_subject && registry.settings().mode == Some(RegistryMode::Import) {
+            return Err(NotPermitted.because(
+                "the registry is in the mode IMPORT, and a subject in READWRITE could take an id \
+                 that the import needs: finish the import first, or unset the subject's mode",
+            ));
+        }
         let mut scope =
             registry.subjects(subject).filter(|(name, _)| subject.is_empty() || *name == subject);
         let begins_import = new.mode == Some(RegistryMode::Import) && new.mode != old.mode;

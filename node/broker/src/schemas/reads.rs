@@ -13,6 +13,9 @@ use waymark_proto::schemas::{RegistryError, SchemaKey, SchemaType};
 use super::parsing::{Dependencies, dependencies, parse};
 use super::{Schemas, SubjectSummary, SubjectVersion, SubjectView};
 
+/// The most referring versions that a refusal names. It must fit the trailers of gRPC.
+const MOST_PINS: usize = 3;
+
 /// Returns whether a Protobuf schema is a descriptor in Base64, and not the text of a file.
 fn is_descriptor(text: &str) -> bool {
     !text.trim().contains([' ', '\n', '{', ';'])
@@ -75,6 +78,27 @@ impl Schemas {
         let ids = self.read(|registry| Vec::from_iter(registry.referrers(subject, number)))?;
         let each: Result<Vec<_>, _> = ids.into_iter().map(|id| self.versions_with(id)).collect();
         Ok(each?.concat())
+    }
+
+    /// Returns the first few versions of other subjects that keep these from being deleted.
+    /// `numbers` must be sorted.
+    pub(crate) fn pinning(
+        &self,
+        subject: &str,
+        numbers: &[i32],
+        is_permanent: bool,
+    ) -> Result<Vec<SubjectVersion>, Failure> {
+        self.read(|registry| {
+            let stored = registry.subject(subject).into_iter().flat_map(|own| own.versions.keys());
+            let going = stored.filter(|number| numbers.binary_search(number).is_ok());
+            let ids =
+                BTreeSet::from_iter(going.flat_map(|number| registry.referrers(subject, *number)));
+            let uses = ids.into_iter().flat_map(|id| registry.uses(id));
+            uses.filter(|(other, _, user)| *other != subject && (is_permanent || !user.is_deleted))
+                .filter_map(|(other, number, _)| SubjectVersion::of(registry, other, number))
+                .take(MOST_PINS)
+                .collect()
+        })
     }
 
     /// Returns up to so many of the subjects that have a schema, or refer to it.

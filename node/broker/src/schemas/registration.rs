@@ -9,9 +9,9 @@ use waymark_node_state::schemas::{
 };
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::schemas::RegistryError::{
-    Incompatible, InvalidSchema, SchemaNotFound, VersionNotFound,
+    Incompatible, InvalidSchema, NotPermitted, SchemaNotFound, VersionNotFound,
 };
-use waymark_proto::schemas::{CompatibilityLevel, SchemaDefinition};
+use waymark_proto::schemas::{CompatibilityLevel, RegistryMode, SchemaDefinition};
 use waymark_schemas::{MAX_REFERENCES, MAX_TEXT_BYTES, Schema, SchemaError, Sides};
 
 use super::parsing::{Dependencies, dependencies, parse, with_fingerprint};
@@ -92,6 +92,24 @@ fn resolve(
         ids.push(found?.id);
     }
     Ok((ids, dependencies(registry, &schema.references)))
+}
+
+/// Also refuses a new id during an import to a subject that was `READWRITE` before. The entry names
+/// the revision of the registry's settings, so an import that begins later makes it stale.
+fn check_change(
+    registry: &SchemaRegistry,
+    subject: &str,
+    change: &SchemaChange,
+) -> Result<(), Failure> {
+    registry.check(subject, change)?;
+    let takes_id = matches!(change, SchemaChange::Register(new) if new.imported.is_none());
+    if takes_id && registry.settings().mode == Some(RegistryMode::Import) {
+        return Err(NotPermitted.because(
+            "the registry is in the mode IMPORT, and a new schema could take an id that the \
+             import needs: finish the import first",
+        ));
+    }
+    Ok(())
 }
 
 fn check_size(schema: &SchemaDefinition) -> Result<(), Failure> {
@@ -212,7 +230,7 @@ impl Schemas {
         let mut found = self.incompatibilities_by_level(&offered, deadline).await?;
         if scope == CheckScope::Registration {
             let change = SchemaChange::Register(self.new_version(&offered, ""));
-            let refusal = self.read(|registry| registry.check(subject, &change))?.err();
+            let refusal = self.read(|registry| check_change(registry, subject, &change))?.err();
             found.extend(refusal.map(|refusal| refusal.message.clone()));
         }
         Ok(found)
@@ -317,7 +335,7 @@ impl Schemas {
             Arc::make_mut(&mut new.schema).guid = guid;
         }
         let change = SchemaChange::Register(new);
-        self.read(|registry| registry.check(&subject, &change))??;
+        self.read(|registry| check_change(registry, &subject, &change))??;
         let last = offered.subject.versions.last().map_or(0, |last| last.number);
         if request.expected_number.is_some_and(|number| number - 1 != last) {
             let why = format!("Version is not one more than previous version, which is {last}");

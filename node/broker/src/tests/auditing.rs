@@ -25,26 +25,26 @@ use crate::logs::{Append, ReadAt, RecordLogs as _};
 /// Long enough for everything that waits to be written.
 const SOON: Duration = Duration::from_secs(3);
 const HISTORY: i32 = 0;
-const EVENTS: i32 = 1;
+pub(super) const EVENTS: i32 = 1;
 
-struct AuditedNode {
-    fixture: BrokerFixture,
+pub(super) struct AuditedNode {
+    pub(super) fixture: BrokerFixture,
     access: Arc<AccessControl>,
     tasks: Vec<AbortOnDropHandle<()>>,
 }
 
-fn deadline() -> Instant {
+pub(super) fn deadline() -> Instant {
     Instant::now() + PATIENCE
 }
 
-fn reading(topic: String) -> Acl {
+pub(super) fn reading(topic: String) -> Acl {
     let (kind, operation) = (ResourceType::Topic, Operation::Read);
     let principal = "User:ann".to_owned();
     Acl { principal, kind, is_prefixed: false, name: topic, operation, denies: false }
 }
 
 impl AuditedNode {
-    async fn start() -> Self {
+    pub(super) async fn start() -> Self {
         let fixture = BrokerFixture::start().await;
         let broker = Arc::new(fixture.broker.clone());
         let access = AccessControl::new(AccessParts {
@@ -70,11 +70,11 @@ impl AuditedNode {
         self.tasks.push(AbortOnDropHandle::new(tokio::spawn(running)));
     }
 
-    fn guard(&self, principal: &str) -> Arc<Guard> {
+    pub(super) fn guard(&self, principal: &str) -> Arc<Guard> {
         self.access.guard(Caller { login: Login::vouched_for(principal), ..Caller::default() })
     }
 
-    fn admin(&self) -> Arc<Guard> {
+    pub(super) fn admin(&self) -> Arc<Guard> {
         self.guard("Node:1")
     }
 
@@ -114,7 +114,7 @@ impl AuditedNode {
     }
 
     /// Returns these fields of each record that has them all.
-    async fn shown(&self, partition: i32, keys: &[&str]) -> Vec<String> {
+    pub(super) async fn shown(&self, partition: i32, keys: &[&str]) -> Vec<String> {
         let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let line = |record: &Value| {
             let fields: Option<Vec<_>> = keys.iter().map(|key| record.get(key).map(text)).collect();

@@ -2,6 +2,7 @@
 //! made to hang, on a paused clock.
 
 mod appending;
+mod audited_calls;
 mod auditing;
 mod backing_up;
 pub(super) mod catalog;
@@ -22,6 +23,7 @@ mod reading;
 mod refusing;
 mod repeating;
 mod retaining;
+mod schemas_of_teams;
 mod sharing;
 mod tiering;
 mod token_roles;
