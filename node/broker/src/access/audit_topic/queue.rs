@@ -147,7 +147,7 @@ struct SourceBudget {
 
 /// The bytes that wait of one class.
 #[derive(Debug, Default)]
-struct WaitingBytes {
+struct BytesOfClass {
     total: usize,
     by_source: BTreeMap<AuditSource, usize>,
 }
@@ -155,7 +155,7 @@ struct WaitingBytes {
 #[derive(Debug, Default)]
 pub(super) struct EventQueue {
     waiting: VecDeque<(EventClass, AuditSource, AuditEvent)>,
-    bytes: BTreeMap<EventClass, WaitingBytes>,
+    bytes: BTreeMap<EventClass, BytesOfClass>,
     windows: BTreeMap<EventClass, MergeWindow>,
     budgets: BTreeMap<(EventClass, AuditSource), SourceBudget>,
     /// The gaps that have no record yet.
