@@ -4,7 +4,7 @@ use super::access::{AccessChange, Acl};
 use super::command::{CatalogCommand, Command, PartitionRole, TopologyChange};
 use super::feature::{Feature, Features};
 use super::groups::GroupChange;
-use super::share::ShareEntry;
+use super::share::{ShareChange, ShareEntry};
 use super::tiering::TieringStep;
 use super::topic_config::KeySet;
 
@@ -18,6 +18,10 @@ impl Command {
             Self::Catalog(command) => return command.feature(),
             Self::Compaction(_) => return Some(Feature::Compaction),
             Self::Share(ShareEntry::TopicSizes { .. }) => return Some(Feature::ShareTopicSizes),
+            Self::Share(ShareEntry::Settle(items)) => {
+                let needed = items.iter().map(|item| item.change.feature());
+                return needed.max().or(Some(Feature::ShareGroups));
+            }
             Self::Share(_) => return Some(Feature::ShareGroups),
             Self::Mirror(_) => return Some(Feature::Mirror),
             Self::Tiering(entry) => return Some(entry.step.feature()),
@@ -85,6 +89,15 @@ impl GroupChange {
             | Self::Delete
             | Self::AnnounceExpiry { .. }
             | Self::Expire => None,
+        }
+    }
+}
+
+impl ShareChange {
+    fn feature(&self) -> Feature {
+        match self {
+            Self::Counted(_) => Feature::ShareOutcomes,
+            Self::Outcomes(_) | Self::Reopen { .. } | Self::Letters(_) => Feature::ShareGroups,
         }
     }
 }

@@ -11,13 +11,24 @@ use super::values::{topic, topic_bytes, topic_partition};
 use crate::command::CatalogCommand;
 use crate::leader::LeaderId;
 use crate::share::{
-    GiveUpCause, LetterBatch, RangeOutcome, Settlement, ShareChange, ShareEntry, ShareKey,
-    ShareOpening, ShareReport, ShareStart, Unfinished,
+    CountedOutcome, GiveUpCause, LetterBatch, RangeOutcome, RecordOutcome, Settlement, ShareChange,
+    ShareEntry, ShareKey, ShareOpening, ShareReport, ShareStart, Unfinished,
 };
 
 /// The states of unfinished records, ordered by their stored numbers.
-const STATES: [Option<GiveUpCause>; 3] =
-    [None, Some(GiveUpCause::Rejected), Some(GiveUpCause::DeliveryLimit)];
+const STATES: [Option<GiveUpCause>; 4] = [
+    None,
+    Some(GiveUpCause::Rejected),
+    Some(GiveUpCause::DeliveryLimit),
+    Some(GiveUpCause::Operator),
+];
+/// The outcomes that finish records, ordered by their stored numbers.
+const ENDINGS: [RecordOutcome; 4] = [
+    RecordOutcome::Accepted,
+    RecordOutcome::Discarded,
+    RecordOutcome::Compacted,
+    RecordOutcome::Skipped,
+];
 
 pub(super) fn to_stored(entry: &ShareEntry) -> Kind {
     match entry {
@@ -103,6 +114,10 @@ fn stored_settlement(settlement: &Settlement) -> settle_shares_entry::Item {
             let ranges = outcomes.iter().map(stored_range).collect();
             Change::Outcomes(settle_shares_entry::Outcomes { ranges })
         }
+        ShareChange::Counted(outcomes) => {
+            let ranges = outcomes.iter().map(stored_counted).collect();
+            Change::Counted(settle_shares_entry::Outcomes { ranges })
+        }
         ShareChange::Reopen { offsets, max_unfinished } => {
             Change::Reopen(settle_shares_entry::Reopen {
                 offsets: offsets.clone(),
@@ -125,6 +140,10 @@ fn settlement(item: settle_shares_entry::Item) -> Result<Settlement, DecodeError
     let change = match item.change.ok_or(DecodeError::Missing("change of a share partition"))? {
         Change::Outcomes(outcomes) => {
             ShareChange::Outcomes(outcomes.ranges.into_iter().map(range).collect::<Result<_, _>>()?)
+        }
+        Change::Counted(outcomes) => {
+            let outcomes = outcomes.ranges.into_iter().map(counted);
+            ShareChange::Counted(outcomes.collect::<Result<_, _>>()?)
         }
         Change::Reopen(settle_shares_entry::Reopen { offsets, max_unfinished }) => {
             ShareChange::Reopen { offsets, max_unfinished }
@@ -163,6 +182,7 @@ pub(crate) fn stored_range((offsets, outcome): &RangeOutcome) -> stored::StoredS
         end_offset: offsets.end,
         state: outcome.map_or(0, |record| number_in(&STATES, record.given_up)),
         failures: outcome.map_or(0, |record| record.failures.into()),
+        ending: 0,
     }
 }
 
@@ -174,6 +194,18 @@ pub(crate) fn range(range: stored::StoredShareRange) -> Result<RangeOutcome, Dec
     let given_up = named_in(&STATES, range.state).ok_or(DecodeError::OutOfRange("record state"))?;
     let failures = range.failures.try_into().map_err(|_| DecodeError::OutOfRange("failures"))?;
     Ok((offsets, Some(Unfinished { failures, given_up })))
+}
+
+fn stored_counted((offsets, outcome): &CountedOutcome) -> stored::StoredShareRange {
+    let record = outcome.unfinished();
+    let ending = if record.is_some() { 0 } else { number_in(&ENDINGS, *outcome) };
+    stored::StoredShareRange { ending, ..stored_range(&(offsets.clone(), record)) }
+}
+
+fn counted(stored: stored::StoredShareRange) -> Result<CountedOutcome, DecodeError> {
+    let (offsets, record) = range(stored)?;
+    let outcome = record.map(RecordOutcome::Failed).or(named_in(&ENDINGS, stored.ending));
+    Ok((offsets, outcome.ok_or(DecodeError::OutOfRange("ending of a record"))?))
 }
 
 pub(crate) fn stored_letters(batch: &LetterBatch) -> stored::StoredLetterBatch {

@@ -10,7 +10,7 @@ use crate::codec::DecodeError;
 use crate::codec::share::{letters, range, stored_letters, stored_range};
 use crate::reply::Row;
 use crate::shard::ShardState;
-use crate::share::{ShareKey, SharePartition, SharePartitions};
+use crate::share::{ShareKey, SharePartition, SharePartitions, ShareTotals};
 
 const FAMILY: &str = "share group";
 
@@ -39,6 +39,9 @@ fn to_stored(share: &SharePartition) -> SharePartitionRow {
         end_offset: share.end,
         unfinished: ranges.map(|outcome| stored_range(&outcome)).collect(),
         lost: share.lost,
+        accepted: share.totals.accepted,
+        retried: share.totals.retried,
+        given_up: share.totals.given_up,
         counted_gaps: share
             .counted_gaps
             .iter()
@@ -64,6 +67,11 @@ fn from_stored(stored: SharePartitionRow) -> Result<SharePartition, DecodeError>
         end,
         unfinished: unfinished.collect::<Result<_, _>>()?,
         lost: stored.lost,
+        totals: ShareTotals {
+            accepted: stored.accepted,
+            retried: stored.retried,
+            given_up: stored.given_up,
+        },
         counted_gaps: gaps.filter(|gap| !gap.is_empty()).collect(),
         letters: stored.letters.map(letters).transpose()?,
     })

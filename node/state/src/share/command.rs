@@ -103,11 +103,39 @@ pub struct Settlement {
 /// The new state of consecutive offsets; `None` finishes them.
 pub type RangeOutcome = (Range<i64>, Option<Unfinished>);
 
+/// What has become of a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RecordOutcome {
+    /// A member has accepted it.
+    Accepted,
+    /// It comes again, or waits for its dead letter.
+    Failed(Unfinished),
+    /// It is given up, and the group wants no dead letter.
+    Discarded,
+    /// Compaction has removed it.
+    Compacted,
+    /// Its offset has nothing for the group, as that of a marker.
+    Skipped,
+}
+
+impl RecordOutcome {
+    /// Returns the record's new state, or `None` if it is finished.
+    #[must_use]
+    pub fn unfinished(self) -> Option<Unfinished> {
+        if let Self::Failed(record) = self { Some(record) } else { None }
+    }
+}
+
+/// What has become of consecutive records.
+pub type CountedOutcome = (Range<i64>, RecordOutcome);
+
 /// A change of a share partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShareChange {
     /// Deliveries have ended. A finished record stays finished.
     Outcomes(Vec<RangeOutcome>),
+    /// The same, and the share partition counts them.
+    Counted(Vec<CountedOutcome>),
     /// Finished records become available again, all or none.
     Reopen {
         /// Their offsets.
@@ -135,6 +163,8 @@ pub enum GiveUpCause {
     Rejected,
     /// Its last delivery failed.
     DeliveryLimit,
+    /// An operator gave it up.
+    Operator,
 }
 
 /// A batch of dead letters. Every leader sends it under the same producer id, epoch and sequence,

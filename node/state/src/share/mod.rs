@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use command::{
-    GiveUpCause, LetterBatch, RangeOutcome, Settlement, ShareChange, ShareEntry, ShareKey,
-    ShareOpening, ShareReport, ShareStart, Unfinished,
+    CountedOutcome, GiveUpCause, LetterBatch, RangeOutcome, RecordOutcome, Settlement, ShareChange,
+    ShareEntry, ShareKey, ShareOpening, ShareReport, ShareStart, Unfinished,
 };
-pub use partition::{SharePartition, intersection};
+pub use partition::{SharePartition, ShareTotals, intersection};
 use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 

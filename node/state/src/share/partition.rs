@@ -6,11 +6,24 @@ use std::ops::Range;
 use rangemap::{RangeMap, RangeSet};
 use waymark_node_base::mutants;
 
-use super::command::{LetterBatch, RangeOutcome, ShareChange, ShareStart, Unfinished};
+use super::command::{
+    CountedOutcome, LetterBatch, RangeOutcome, RecordOutcome, ShareChange, ShareStart, Unfinished,
+};
 use crate::reply::Refusal;
 
 /// The most gaps that a row holds. Retention may count further ones a second time.
 const MOST_COUNTED_GAPS: usize = 64;
+
+/// What has become of the records of a share partition in its epoch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ShareTotals {
+    /// The records that members have accepted.
+    pub accepted: i64,
+    /// The failed deliveries after which a record came again.
+    pub retried: i64,
+    /// The records that were given up, with or without a dead letter.
+    pub given_up: i64,
+}
 
 /// One share group's progress in one partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,8 +34,10 @@ pub struct SharePartition {
     pub end: i64,
     /// The unfinished offsets below `end`. Only dead ones can lie below the log start.
     pub unfinished: RangeMap<i64, Unfinished>,
-    /// The offsets that retention or an accepted loss removed before they were finished.
+    /// The offsets that retention, compaction or an accepted loss removed before their outcome.
     pub lost: i64,
+    /// The other outcomes.
+    pub totals: ShareTotals,
     /// The gaps of repairs that `lost` already includes.
     pub(crate) counted_gaps: RangeSet<i64>,
     /// The latest batch of dead letters.
@@ -33,6 +48,13 @@ pub struct SharePartition {
 #[must_use]
 pub fn intersection(one: &Range<i64>, other: &Range<i64>) -> Range<i64> {
     one.start.max(other.start)..one.end.min(other.end)
+}
+
+fn check_offsets<T>(outcomes: &[(Range<i64>, T)], log: &Range<i64>) -> Result<(), Refusal> {
+    if outcomes.iter().any(|(offsets, _)| offsets.is_empty() || offsets.end > log.end) {
+        return Err(Refusal::OffsetOutOfRange { log_start: log.start, next_offset: log.end });
+    }
+    Ok(())
 }
 
 impl SharePartition {
@@ -77,6 +99,7 @@ impl SharePartition {
     pub(super) fn change(&mut self, change: ShareChange, log: &Range<i64>) -> Result<(), Refusal> {
         match change {
             ShareChange::Outcomes(outcomes) => self.settle(outcomes, log),
+            ShareChange::Counted(outcomes) => self.count_and_settle(outcomes, log),
             ShareChange::Reopen { offsets, max_unfinished } => {
                 self.reopen(offsets, max_unfinished, log)
             }
@@ -84,10 +107,33 @@ impl SharePartition {
         }
     }
 
+    fn count_and_settle(
+        &mut self,
+        outcomes: Vec<CountedOutcome>,
+        log: &Range<i64>,
+    ) -> Result<(), Refusal> {
+        check_offsets(&outcomes, log)?;
+        outcomes.into_iter().try_for_each(|(offsets, outcome)| {
+            self.count(&offsets, outcome);
+            self.settle(vec![(offsets, outcome.unfinished())], log)
+        })
+    }
+
+    /// Leaves out the records that have ended before, as those that retention took from a member.
+    fn count(&mut self, offsets: &Range<i64>, outcome: RecordOutcome) {
+        let records = self.awaited_in(offsets).iter().map(|range| range.end - range.start).sum();
+        let total = match outcome {
+            RecordOutcome::Accepted => &mut self.totals.accepted,
+            RecordOutcome::Failed(Unfinished { given_up: None, .. }) => &mut self.totals.retried,
+            RecordOutcome::Failed(_) | RecordOutcome::Discarded => &mut self.totals.given_up,
+            RecordOutcome::Compacted => return self.count_lost(offsets),
+            RecordOutcome::Skipped => return,
+        };
+        *total = total.saturating_add(records);
+    }
+
     fn settle(&mut self, outcomes: Vec<RangeOutcome>, log: &Range<i64>) -> Result<(), Refusal> {
-        if outcomes.iter().any(|(offsets, _)| offsets.is_empty() || offsets.end > log.end) {
-            return Err(Refusal::OffsetOutOfRange { log_start: log.start, next_offset: log.end });
-        }
+        check_offsets(&outcomes, log)?;
         for (offsets, outcome) in outcomes {
             if mutants::planted!("skipped-range-finished") {
                 self.end = self.end.max(offsets.start);
@@ -117,6 +163,14 @@ impl SharePartition {
         let unfinished = self.unfinished.overlapping(offsets);
         let deliverable = unfinished.filter(|(_, record)| record.given_up.is_none());
         deliverable.map(|(range, _)| intersection(range, offsets)).collect()
+    }
+
+    /// Like [`Self::deliverable_in`], with the offsets beyond the end.
+    fn awaited_in(&self, offsets: &Range<i64>) -> Vec<Range<i64>> {
+        let mut awaited = self.deliverable_in(offsets);
+        awaited.push(self.end.max(offsets.start)..offsets.end);
+        awaited.retain(|range| !range.is_empty());
+        awaited
     }
 
     fn reopen(
@@ -155,9 +209,7 @@ impl SharePartition {
 
     /// Counts the offsets of a range that the group can no longer get.
     pub(crate) fn count_lost(&mut self, offsets: &Range<i64>) {
-        let mut awaited = self.deliverable_in(offsets);
-        awaited.push(self.end.max(offsets.start)..offsets.end);
-        for range in awaited.iter().filter(|range| !range.is_empty()) {
+        for range in &self.awaited_in(offsets) {
             for new in self.counted_gaps.gaps(range) {
                 self.lost = self.lost.saturating_add(new.end - new.start);
             }

@@ -10,8 +10,8 @@ use crate::command::{CatalogCommand, Command};
 use crate::groups::{Actor, GroupChange, GroupEntry};
 use crate::leader::LeaderId;
 use crate::share::{
-    GiveUpCause, LetterBatch, RangeOutcome, Settlement, ShareChange, ShareEntry, ShareKey,
-    ShareOpening, ShareReport, ShareStart, Unfinished,
+    CountedOutcome, GiveUpCause, LetterBatch, RangeOutcome, RecordOutcome, Settlement, ShareChange,
+    ShareEntry, ShareKey, ShareOpening, ShareReport, ShareStart, Unfinished,
 };
 
 fn key() -> impl Strategy<Value = ShareKey> {
@@ -37,6 +37,14 @@ pub(super) fn outcome() -> impl Strategy<Value = RangeOutcome> {
         .prop_map(|(first, count, record)| (first..first.saturating_add(count), record))
 }
 
+fn counted() -> impl Strategy<Value = CountedOutcome> {
+    use RecordOutcome::{Accepted, Compacted, Discarded, Failed, Skipped};
+    let by_operator = Failed(Unfinished { failures: 0, given_up: Some(GiveUpCause::Operator) });
+    let other = sample::select(vec![Accepted, Compacted, Discarded, Skipped, by_operator]);
+    (outcome(), other)
+        .prop_map(|((offsets, record), other)| (offsets, record.map_or(other, Failed)))
+}
+
 fn settlement() -> impl Strategy<Value = Settlement> {
     let letters = (vec(offset(), 0..2), partition(), 0..2_i64, 0..2_i16).prop_map(
         |(offsets, destination, producer_id, producer_epoch)| LetterBatch {
@@ -50,6 +58,7 @@ fn settlement() -> impl Strategy<Value = Settlement> {
         .prop_map(|(offsets, max_unfinished)| ShareChange::Reopen { offsets, max_unfinished });
     let change = prop_oneof![
         vec(outcome(), 0..3).prop_map(ShareChange::Outcomes),
+        vec(counted(), 0..3).prop_map(ShareChange::Counted),
         letters.prop_map(ShareChange::Letters),
         reopen
     ];
