@@ -51,8 +51,8 @@ pub use network::{
     DiskSpace, DiskSpaceOptions, EraseRequest, ErasedShard, FROM_HEADER, HealthIssue,
     HeartbeatInfo, LedShard, MOST_POSITIONS, MOST_SHARE_STATUSES, NetworkOptions, NodeInfo,
     NodeReport, Note, OffsetStatus, PartitionStatus, PeerError, RemovalForecast, ReplicaStatus,
-    ReplicaStatusRequest, ReplicaUsage, ShareCounts, ShareStatus, SpaceLevel, StatusRequest,
-    TierStatus,
+    ReplicaStatusRequest, ReplicaUsage, ShareCounts, ShareLocks, ShareMemberCall, ShareMemberStep,
+    ShareStatus, SpaceLevel, StatusRequest, TierStatus,
 };
 use node::context::NodeContext;
 pub use node::context::{Consensus, ConsensusParts};

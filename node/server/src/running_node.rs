@@ -154,6 +154,9 @@ impl RunningNode {
                 () = stop => Ok(()),
                 error = self.failed() => Err(error),
             };
+            if ended.is_ok() {
+                self.consensus.await_acknowledgements().await;
+            }
             self.stop().await;
             ended
         };

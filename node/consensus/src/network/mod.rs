@@ -69,6 +69,7 @@ pub(crate) mod redial;
 mod replica_status;
 mod report_types;
 mod service;
+mod share_members;
 mod shares;
 mod stream;
 mod throttle;
@@ -131,6 +132,7 @@ pub use report_types::{
     CatchUpProgress, CompactionStatus, HealthIssue, LedShard, NodeReport, Note, PartitionStatus,
     ReplicaCondition, ReplicaUsage, StatusRequest, TierStatus,
 };
+pub use share_members::{ShareLocks, ShareMemberCall, ShareMemberStep};
 pub use shares::{MOST_SHARE_STATUSES, ShareCounts, ShareStatus};
 
 /// Segment bytes transferred for catch-up and repair since this node started.
@@ -220,6 +222,10 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Returns the status of each share partition, if this node leads it.
     fn share_statuses(&self, _keys: &[ShareKey]) -> Vec<Option<ShareStatus>> {
         Vec::new()
+    }
+    /// Returns whether a member of a share group is busy at this node.
+    fn share_member(&self, _call: &ShareMemberCall) -> bool {
+        false
     }
     /// Waits until no earlier upload, pass or listing of a partition runs here.
     async fn await_uploads(&self, _at: TopicPartition) {}

@@ -353,6 +353,15 @@ impl Peer for PeerService {
         Ok(Response::new(shares::response_to(self.host.share_statuses(&keys))))
     }
 
+    async fn share_member(
+        &self,
+        request: Request<peer::ShareMemberRequest>,
+    ) -> Rpc<peer::ShareMemberResponse> {
+        let call = super::share_members::call_from(self.admit_member(request)?.1);
+        let is_busy = self.host.share_member(&call.map_err(malformed)?);
+        Ok(Response::new(peer::ShareMemberResponse { is_busy }))
+    }
+
     async fn await_uploads(&self, request: Request<peer::AwaitUploadsRequest>) -> Rpc<peer::End> {
         let (_, request) = self.admit_member(request)?;
         let at = wire::partition_from(request.at.as_ref()).map_err(malformed)?;

@@ -1,7 +1,7 @@
 //! Messages that ask a leader for the status of share partitions. Never does the lookup itself.
 
 use tokio::time::Instant;
-use waymark_node_state::share::{ShareKey, ShareStart};
+use waymark_node_state::share::{ShareKey, ShareStart, ShareTotals};
 use waymark_proto::ids::NodeId;
 use waymark_proto::peer;
 
@@ -11,17 +11,19 @@ use super::{Network, PeerError};
 /// The most share partitions in a request, which the connection for heartbeats carries.
 pub const MOST_SHARE_STATUSES: usize = 256;
 
-/// The unfinished records of a share partition that no fetch can get now.
+/// The unfinished records of a share partition that no fetch can get now, and its outcomes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ShareCounts {
     /// The partition's leader epoch.
     pub leader_epoch: i32,
     /// The records that members hold.
     pub locked: i64,
-    /// The records that wait for the end of their back-off.
+    /// The records that wait for their back-off, their delay or an earlier record of their key.
     pub waiting: i64,
     /// The records that wait for their dead letters.
     pub dead: i64,
+    /// `None` until the cluster counts outcomes.
+    pub totals: Option<ShareTotals>,
 }
 
 /// The status of a share partition at its leader.
@@ -31,7 +33,7 @@ pub struct ShareStatus {
     pub start: ShareStart,
     /// The records that the group has not finished.
     pub lag: i64,
-    /// The offsets that retention or an accepted loss removed before they were finished.
+    /// The offsets that retention, compaction or an accepted loss removed before their outcome.
     pub lost: i64,
     /// Parts of the lag.
     pub counts: ShareCounts,
@@ -83,6 +85,9 @@ pub(super) fn response_to(statuses: Vec<Option<ShareStatus>>) -> peer::ShareStat
         locked: status.counts.locked,
         waiting: status.counts.waiting,
         dead: status.counts.dead,
+        accepted: status.counts.totals.map(|totals| totals.accepted),
+        retried: status.counts.totals.unwrap_or_default().retried,
+        given_up: status.counts.totals.unwrap_or_default().given_up,
     };
     let items = statuses.into_iter().map(|status| status.map(item).unwrap_or_default());
     peer::ShareStatusesResponse { items: items.collect() }
@@ -90,7 +95,12 @@ pub(super) fn response_to(statuses: Vec<Option<ShareStatus>>) -> peer::ShareStat
 
 fn status_from(item: peer::share_statuses_response::Item) -> Option<ShareStatus> {
     let peer::share_statuses_response::Item { leader_epoch, locked, waiting, dead, .. } = item;
-    let counts = ShareCounts { leader_epoch, locked, waiting, dead };
+    let totals = item.accepted.map(|accepted| ShareTotals {
+        accepted,
+        retried: item.retried,
+        given_up: item.given_up,
+    });
+    let counts = ShareCounts { leader_epoch, locked, waiting, dead, totals };
     Some(ShareStatus { start: start_from(item.start?)?, lag: item.lag, lost: item.lost, counts })
 }
 

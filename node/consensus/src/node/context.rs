@@ -2,7 +2,7 @@
 //! them. Never decides anything: see `supervisor`.
 
 use std::fmt::{self, Debug};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use futures::future::{BoxFuture, Shared};
 use openraft::Config;
@@ -25,7 +25,7 @@ use super::peers::Peers;
 use super::replicas::Replicas;
 use super::shutdown::Shutdown;
 use crate::env::Env;
-use crate::network::{EraseRequest, HeartbeatInfo, Network, NodeInfo, Note};
+use crate::network::{EraseRequest, HeartbeatInfo, Network, NodeInfo, Note, ShareLocks};
 use crate::raft::directory::Directory;
 use crate::raft::feature_gate::FeatureGate;
 use crate::raft::observer::ApplyObserver;
@@ -81,6 +81,8 @@ pub(crate) struct NodeContext {
     /// The problem, while another node answers at this node's address for clients.
     pub(crate) misaddressed: Mutex<Option<Note>>,
     pub(crate) diagnostics: Diagnostics,
+    /// Set once the broker runs.
+    pub(crate) share_locks: OnceLock<Weak<dyn ShareLocks>>,
     /// The newest first.
     pub(crate) erasures: Mutex<Vec<UnfinishedErasure>>,
     pub(crate) shutdown: Shutdown,
@@ -132,6 +134,7 @@ impl NodeContext {
             bundles,
             journal_slow_at: Mutex::default(),
             delays: Mutex::default(),
+            share_locks: OnceLock::new(),
             slowness: watch::Sender::default(),
             misaddressed: Mutex::default(),
             diagnostics: Diagnostics::default(),

@@ -15,6 +15,7 @@ pub(crate) mod peers;
 pub(crate) mod propose;
 pub(crate) mod read_index;
 pub(crate) mod replicas;
+mod share_locks;
 pub(crate) mod shutdown;
 pub(crate) mod start_error;
 pub(crate) mod write_admission;

@@ -58,7 +58,8 @@ fn status(context: &NodeContext, key: &ShareKey) -> Option<ShareStatus> {
         // The published counts are a moment older than the lag, and must not exceed it.
         let locked = published.locked.min(lag - dead);
         let waiting = published.waiting.min(lag - dead - locked);
-        let counts = ShareCounts { leader_epoch: view.leader_epoch, locked, waiting, dead };
+        let totals = Some(share.totals);
+        let counts = ShareCounts { leader_epoch: view.leader_epoch, locked, waiting, dead, totals };
         Some(ShareStatus { start: share.start(), lag, lost: share.lost, counts })
     })
 }

@@ -87,9 +87,10 @@ async fn until_due(context: &NodeContext) {
 }
 
 async fn move_leader(context: &NodeContext, shard: &Shard) {
-    if !shard.leadership().ready {
+    if !shard.leadership().ready || better_leader(context, shard).is_none() {
         return;
     }
+    context.await_acknowledgements(std::slice::from_ref(shard)).await;
     if let Some(to) = better_leader(context, shard) {
         transfer(shard, to).await;
     }

@@ -21,7 +21,8 @@ use crate::bootstrap::upgrade;
 use crate::network::{
     BucketProbe, EntriesRequest, EntriesResponse, EraseRequest, HeartbeatInfo, HelloAnswer,
     NodeReport, OffsetStatus, PeerHandler, PullHeld, RaftRpc, RefusedFollower, ReplicaStatus,
-    ReplicaStatusRequest, RequestRefused, SegmentFiles, ShareStatus, SpaceLevel, StatusRequest,
+    ReplicaStatusRequest, RequestRefused, SegmentFiles, ShareMemberCall, ShareStatus, SpaceLevel,
+    StatusRequest,
 };
 use crate::node::context::NodeContext;
 use crate::node::replicas::Replicas;
@@ -188,6 +189,10 @@ impl PeerHandler for NodePeerHandler {
 
     fn share_statuses(&self, keys: &[ShareKey]) -> Vec<Option<ShareStatus>> {
         share_statuses::answer(&self.0, keys)
+    }
+
+    fn share_member(&self, call: &ShareMemberCall) -> bool {
+        self.0.answer_share_member(call)
     }
 
     async fn await_uploads(&self, at: TopicPartition) {
