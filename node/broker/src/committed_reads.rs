@@ -132,8 +132,8 @@ fn apply_view(read: &mut Batches, aborted: &AbortedIndex, is_raw: bool) {
     let mut kept = Pieces::default();
     // The listed transactions whose markers have not come yet, by their producers.
     let mut unended = BTreeMap::new();
-    for StoredBatch { base_offset, attributes, producer_id, pieces: own, .. } in batches_of(&pieces)
-    {
+    for batch in batches_of(&pieces) {
+        let StoredBatch { base_offset, attributes, producer_id, pieces: own, .. } = batch;
         let is_data = attributes & (TRANSACTIONAL | CONTROL) == TRANSACTIONAL;
         let transaction = aborted.find(producer_id, base_offset).filter(|_| is_data);
         let follows_lost_marker = if attributes & CONTROL != 0 {
@@ -155,6 +155,8 @@ fn apply_view(read: &mut Batches, aborted: &AbortedIndex, is_raw: bool) {
         }
         if is_raw || (attributes & CONTROL == 0 && transaction.is_none()) {
             pieces[own].iter().for_each(|piece| kept.push(piece.clone()));
+        } else {
+            read.hidden.push(base_offset..batch.next_offset);
         }
     }
     read.bytes = kept;

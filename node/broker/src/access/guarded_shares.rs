@@ -10,15 +10,15 @@ use waymark_node_state::groups::Actor;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{TopicId, TopicPartition};
 
-use super::Operation::{AlterConfigs, Delete, DescribeConfigs, Read, Write};
+use super::Operation::{AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
 use super::{Guard, Resource};
 use crate::admin::ConfigOperation;
 use crate::groups::coordinator::MemberAssignment;
 use crate::refusal::failure;
 use crate::share::{
     AcknowledgedRange, ByteLimit, DEAD_LETTER_TOPIC, FetchedShares, GroupConfigChange,
-    GroupConfigs, GroupSettings, MembershipStep, RedriveVerdict, ShareFetch, ShareGroups,
-    ShareHeartbeat, ShareMember,
+    GroupConfigs, GroupSettings, MembershipStep, RedriveVerdict, ShareExplanation, ShareFetch,
+    ShareGroups, ShareHeartbeat, ShareMember,
 };
 
 #[allow(clippy::missing_errors_doc, reason = "each fails without its right, or as it says")]
@@ -132,6 +132,38 @@ impl Guard {
             return redrive.await;
         }
         self.auditing(&format!("redrive records of group {group:?}"), redrive).await
+    }
+
+    /// Says at a partition's leader which records are unfinished, and why it delivers none.
+    pub async fn explain_share(
+        &self,
+        group: &str,
+        at: TopicPartition,
+    ) -> Result<ShareExplanation, Failure> {
+        self.check(Describe, Resource::group(group))?;
+        self.check_id(Describe, at.topic).await?;
+        self.shares(None)?.explain(group, at).await
+    }
+
+    /// Gives one record up at its partition's leader, and returns the topic of its dead letter.
+    #[boxed]
+    pub async fn give_up(
+        &self,
+        group: &str,
+        at: TopicPartition,
+        offset: i64,
+        operation: ConfigOperation,
+    ) -> Result<Option<String>, Failure> {
+        self.check(Read, Resource::group(group))?;
+        self.check_id(Read, at.topic).await?;
+        let shares = self.shares(None)?;
+        let given_up = shares.give_up(group, at, offset, operation);
+        if operation.validate_only {
+            return given_up.await;
+        }
+        let topic = self.parts().admin.topic_name(at.topic).unwrap_or_default();
+        let record = format!("offset {offset} of {topic}/{}", at.partition.0);
+        self.auditing(&format!("give up {record} for group {group:?}"), given_up).await
     }
 
     /// Sets start offsets as Kafka does: the share group must be empty, and is created if needed.

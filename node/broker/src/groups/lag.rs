@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
-use waymark_node_consensus::{Shard, ShareStatus};
+use waymark_node_consensus::{Shard, ShareCounts, ShareStatus};
+use waymark_node_state::Feature;
 use waymark_node_state::groups::Group;
 use waymark_node_state::share::ShareKey;
 use waymark_proto::failure::Failure;
@@ -252,7 +253,8 @@ async fn measure_shares(
             partition.committed = Some(start.offset);
             partition.records = Some(*lag);
             partition.lost_records = *lost;
-            partition.share = Some(*counts);
+            let totals = counts.totals.filter(|_| core.is_active(Feature::ShareOutcomes));
+            partition.share = Some(ShareCounts { totals, ..*counts });
         }
     }
 }

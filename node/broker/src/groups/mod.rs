@@ -125,11 +125,13 @@ impl BrokerCore {
     ) -> Result<Changed, Failure> {
         let time_ms = self.env.clock.now_ms();
         let size_update = SizeUpdate::prepare(self, shard, group, &mut change);
+        let expulsions = crate::share::expulsions(shard, group, &change);
         let entry = GroupEntry { group: group.to_owned(), time_ms, actor, change };
         let done = shard.propose(Command::Group(entry), deadline).await;
         match done.map_err(|error| super::routing::moved_coordinator(self.unwritten(&error)))?.reply
         {
             Reply::Group(changed) => {
+                crate::share::announce(self, expulsions);
                 let entry =
                     |update: SizeUpdate| shard.read(|state| update.entry(state, group, time_ms));
                 if let Some(entry) = size_update.and_then(entry) {

@@ -10,6 +10,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
 use super::ShareGroups;
+use super::abandoned::abandon;
 use super::calls::{AcknowledgeKind, AcknowledgedRange, ShareMember};
 use super::locks::no_lock;
 use super::settlements::settle;
@@ -34,6 +35,7 @@ impl ShareGroups {
         if !leader.is_open() {
             return Err(no_lock(first.offsets.start));
         }
+        leader.notice_outage();
         let pending =
             settle(core, &leader, |view| view.locks.acknowledge(member, ranges, view.settings))?;
         if ranges.iter().any(|range| range.kind == AcknowledgeKind::Unlock) {
@@ -53,8 +55,7 @@ impl ShareGroups {
     pub(crate) fn end_session(&self, member: &ShareMember) {
         let core = self.core();
         for leader in core.shares.leaders.matching(|leader| leader.key.group == member.group) {
-            let _or_they_expire =
-                settle(core, &leader, |view| Ok(view.locks.end_session(member, view.settings)));
+            abandon(core, &leader, |locks| locks.end_session(member));
         }
     }
 }

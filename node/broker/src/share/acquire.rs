@@ -10,6 +10,7 @@ use super::availability::{ShareView, push_range};
 use super::calls::{AcquireMode, AcquiredRange, AcquiredRecords, ShareFetch, ShareMember};
 use super::leader::ShareLeader;
 use super::locks::Claim;
+use super::pauses::Eligible;
 use super::reads::{SCAN_BYTES, ShareRead, ShareReadError};
 use super::settings::GroupSettings;
 use super::settlements::settle;
@@ -121,6 +122,9 @@ impl ReservedRecords {
         let read_at_once = |wanted, bytes| {
             ShareRead::of(core, leader, wanted, settings.isolation, bytes, Patience::None)
         };
+        if !settings.delay.is_zero() {
+            Box::pin(leader.search_due(core)).await?;
+        }
         let mut rest = 0..i64::MAX;
         for step in 0..READS_PER_TURN {
             let available =
@@ -139,7 +143,9 @@ impl ReservedRecords {
             rest.start = read.offsets.end;
             settle(core, leader, |view| {
                 self.check_epoch(view)?;
-                let finished = view.finish_gaps(&gaps);
+                let gaps = view.finishable(&gaps).into_iter();
+                let finished: Vec<_> =
+                    gaps.flat_map(|gap| read.outcomes_of(gap, view.is_compacted)).collect();
                 view.locks.begin_settling(&finished);
                 self.add(view, member, read, room);
                 Ok(finished)
@@ -192,18 +198,29 @@ impl ReservedRecords {
         }
     }
 
-    /// Gives the records to the member, whose lock time starts now.
+    /// Gives the records to the member, whose lock time starts now, if it may still get them.
     pub(super) fn lock(
         mut self,
         core: &BrokerCore,
         member: &ShareMember,
-    ) -> Result<AcquiredRecords, Failure> {
+    ) -> Result<Option<AcquiredRecords>, Failure> {
         let leader_epoch = self.leader.view(core, |view| {
             self.check_epoch(view)?;
-            view.locks.lock(&self.records.ranges, member, view.settings);
-            Ok::<_, Failure>(view.marks.leader_epoch)
+            let ranges = &self.records.ranges;
+            let needed =
+                match ranges.iter().any(|range| view.settings.is_isolated(range.delivery_count)) {
+                    true => Eligible::Isolated,
+                    false => Eligible::Ordinary,
+                };
+            if view.eligible(member) != needed {
+                return Ok(None);
+            }
+            view.locks.lock(ranges, member, view.settings);
+            Ok::<_, Failure>(Some(view.marks.leader_epoch))
         })??;
-        Ok(AcquiredRecords { leader_epoch, ..std::mem::take(&mut self.records) })
+        let acquired =
+            |leader_epoch| AcquiredRecords { leader_epoch, ..std::mem::take(&mut self.records) };
+        Ok(leader_epoch.map(acquired))
     }
 }
 

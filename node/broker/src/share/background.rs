@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use waymark_node_consensus::Note;
 use waymark_node_state::share::ShareKey;
 
+use super::abandoned::{OUTAGE, abandon};
 use super::leader::{MAX_UNFINISHED, ShareLeader};
-use super::settlements::settle;
 use super::{ShareGroups, dead_letters};
 use crate::{Broker, BrokerCore};
 
@@ -25,6 +25,7 @@ const MOST_PROBLEMS: usize = 20;
 /// Runs the background work of share groups, for ever.
 pub(crate) async fn run(broker: &Broker) {
     let shares = ShareGroups(broker.clone());
+    broker.core.consensus.register_share_locks(Arc::<BrokerCore>::downgrade(&broker.core));
     futures::join!(
         keep_time(&broker.core),
         shares.report_periodically(),
@@ -37,12 +38,17 @@ async fn keep_time(core: &Arc<BrokerCore>) {
         let next_survey = Instant::now() + SURVEY_INTERVAL;
         let tick = if survey(core) { TICK } else { SURVEY_INTERVAL };
         while Instant::now() < next_survey {
+            let began = Instant::now();
             sleep(tick).await;
             let now = Instant::now();
+            // The process was stopped, so acknowledgements may still wait to be read.
+            if now > began + tick + OUTAGE {
+                for leader in core.shares.leaders.matching(|_| true) {
+                    leader.with_locks(|locks, _| locks.note_outage());
+                }
+            }
             for leader in core.shares.leaders.matching(|leader| leader.has_timer_due(now)) {
-                let _or_at_the_next_tick =
-                    settle(core, &leader, |view| Ok(view.locks.expire(now, view.settings)));
-                leader.changed.notify_waiters();
+                abandon(core, &leader, |locks| locks.expire(now));
             }
         }
     }
@@ -52,6 +58,7 @@ async fn keep_time(core: &Arc<BrokerCore>) {
 /// Returns whether there is any.
 fn survey(core: &BrokerCore) -> bool {
     let leaders = &core.shares.leaders;
+    core.shares.pauses.expire(Instant::now());
     // Nothing else tells a waiting fetch of a reset, of new settings, or of room on the node.
     leaders.matching(|_| true).iter().for_each(|leader| leader.changed.notify_waiters());
     leaders.evict();
@@ -61,10 +68,11 @@ fn survey(core: &BrokerCore) -> bool {
         keys.into_iter().for_each(|key| drop(leaders.of(&shard, key)));
     }
     let all = leaders.matching(|_| true);
+    all.iter().for_each(|leader| leader.notice_outage());
 
-    let counts = all.iter().filter_map(|leader| {
-        leader.view(core, |view| (leader.key.clone(), view.locks.counts())).ok()
-    });
+    let counts = all
+        .iter()
+        .filter_map(|leader| leader.view(core, |view| (leader.key.clone(), view.counts())).ok());
     core.consensus.publish_shares(counts.collect(), problems(core, &all));
     !all.is_empty()
 }

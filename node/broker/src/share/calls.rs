@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 use waymark_node_state::groups::{Actor, MemberId, Subscription};
+use waymark_node_state::share::Unfinished;
 use waymark_node_storage::pieces::Pieces;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
@@ -145,6 +146,42 @@ pub enum RedriveVerdict {
     Gone,
     /// The partition has too many unfinished records, or has yet to finish this dead one.
     Later,
+}
+
+/// Why a fetch gets no record of a partition now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// Members hold the remaining records.
+    Locked,
+    /// They wait after a failed delivery.
+    Backoff,
+    /// They are younger than the group's delay.
+    Delay,
+    /// They wait for earlier records of their keys.
+    KeyOrder,
+    /// The partition has too many unfinished records.
+    PartitionLimit,
+    /// The node, or the team at this node, has too many.
+    NodeLimit,
+    /// They wait for their dead letters.
+    DeadLetters,
+    /// They follow an open transaction.
+    OpenTransaction,
+    /// The leadership is about to move.
+    LeaderTransfer,
+}
+
+/// What a leader says about a share partition.
+#[derive(Debug, Clone)]
+pub struct ShareExplanation {
+    /// Why it delivers nothing, also as a sentence.
+    pub obstacle: Option<(Obstacle, String)>,
+    /// The record that most others wait for.
+    pub blocking_offset: Option<i64>,
+    /// No offset from here on has had an outcome.
+    pub end: i64,
+    /// The unfinished offsets below `end`.
+    pub unfinished: Vec<(Range<i64>, Unfinished)>,
 }
 
 /// A change of a group's settings.

@@ -8,6 +8,9 @@ use super::offset_reset::ShareOffsetReset;
 /// The key that names a group's topic for dead letters.
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
+/// The key that delays first deliveries.
+pub(super) const DELIVERY_DELAY: &str = "share.delivery.delay.ms";
+
 /// The longest value, in bytes.
 const LONGEST_VALUE: usize = 255;
 
@@ -90,6 +93,12 @@ pub static GROUP_KEYS: &[GroupKey] = &[
         "5",
         (Int(1, 1_000), "1 to 1000"),
         "A record is given up after this many failed deliveries.",
+    ),
+    key(
+        DELIVERY_DELAY,
+        "0",
+        (Int(0, 604_800_000), "0 to 604800000"),
+        "A record is first delivered this long after its append. Not a key of Kafka.",
     ),
     key(
         "share.heartbeat.interval.ms",

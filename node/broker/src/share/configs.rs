@@ -9,7 +9,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 
 use super::ShareGroups;
 use super::calls::{GroupConfigChange, GroupConfigs};
-use super::config_keys::{DEAD_LETTER_TOPIC, GROUP_KEYS, GroupKey};
+use super::config_keys::{DEAD_LETTER_TOPIC, DELIVERY_DELAY, GROUP_KEYS, GroupKey};
 use super::letter_topic::letter_topic;
 use super::settings::GroupSettings;
 use crate::admin::ConfigOperation;
@@ -133,6 +133,9 @@ impl ShareGroups {
         let core = self.core();
         core.catalog_barrier(deadline).await?;
         self.check_active()?;
+        if change.ops.iter().any(|(key, value)| key == DELIVERY_DELAY && value.is_some()) {
+            self.check_outcomes_active()?;
+        }
         if change.replaces_all {
             let defaults = GROUP_KEYS.iter().map(|known| (known.key.name.to_owned(), None));
             change.ops.splice(..0, defaults);

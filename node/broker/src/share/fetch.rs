@@ -5,25 +5,31 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, OptionFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use tokio::sync::MutexGuard;
 use tokio::task::yield_now;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use waymark_node_base::mutants;
 use waymark_node_storage::bundles::DownloadId;
 use waymark_proto::failure::Failure;
 
 use super::ShareGroups;
 use super::acquire::{ReservedRecords, ResponseRoom};
+use super::availability::{Available, ShareView};
 use super::calls::{ByteLimit, FetchedShares, ShareFetch, ShareMember};
+use super::isolation::isolate;
 use super::leader::ShareLeader;
+use super::pauses::Eligible;
 use super::reads::ShareReadError;
 use crate::BrokerCore;
 
 /// Even a fetch that does not wait for records waits this long for its turn.
 const SHORTEST_WAIT: Duration = Duration::from_millis(5);
+/// How long a fetch waits while its member's acknowledgements are awaited. Some clients send them
+/// only after its answer.
+const PAUSED_WAIT: Duration = Duration::from_millis(100);
 
 type FetchTurn<'a> = MutexGuard<'a, ()>;
 
@@ -69,14 +75,42 @@ impl ShareGroups {
     }
 }
 
+/// What a waiting fetch can expect of a share partition.
+struct FetchOutlook {
+    available: Available,
+    next_due: Option<Instant>,
+    may_have_due: bool,
+    is_at_limit: bool,
+    awaits_acknowledgements: bool,
+}
+
+impl FetchOutlook {
+    fn of(view: &ShareView<'_>, member: &ShareMember) -> Self {
+        Self {
+            available: view.available(member, &(0..i64::MAX), 1),
+            next_due: view.next_due(),
+            may_have_due: view.maybe_due().is_some(),
+            is_at_limit: view.is_at_limit(),
+            awaits_acknowledgements: view.eligible(member) == Eligible::Nothing
+                && view.locks.holds_any(&member.id),
+        }
+    }
+
+    fn is_worth_a_read(&self) -> bool {
+        !self.available.ranges.is_empty()
+            || self.available.unread_key.is_some()
+            || self.may_have_due
+    }
+}
+
 /// Returns the leader's turn once it has something for the member, and the download that its
-/// last read has missed is over.
+/// last read has missed is over. Returns `None` if the fetch should end without records.
 async fn until_available<'a>(
-    core: &BrokerCore,
-    leader: &'a ShareLeader,
+    core: &Arc<BrokerCore>,
+    leader: &'a Arc<ShareLeader>,
     member: &ShareMember,
     download: Option<DownloadId>,
-) -> Result<FetchTurn<'a>, Failure> {
+) -> Result<Option<FetchTurn<'a>>, Failure> {
     if let Some((download, store)) = download.zip(core.consensus.bundles()) {
         store.until_ended(download).await;
     }
@@ -86,19 +120,26 @@ async fn until_available<'a>(
         // Register before checking, so that no later change is missed.
         let appended = waiter.next();
         let unclaimed = leader.changed.notified();
-        let (available, is_at_limit) = leader
-            .view(core, |view| (view.available(member, &(0..i64::MAX), 1), view.is_at_limit()))?;
+        let outlook = leader.view(core, |view| FetchOutlook::of(view, member))?;
         leader.memory.lock().fetched_at = Some(Instant::now());
-        if !available.ranges.is_empty() || available.unread_key.is_some() {
-            return Ok(if let Some(turn) = turn { turn } else { leader.turn.lock().await });
+        if outlook.available.needs_isolation {
+            isolate(core, leader, member);
         }
-        if available.has_more_for_others {
+        if outlook.is_worth_a_read() {
+            return Ok(Some(if let Some(turn) = turn { turn } else { leader.turn.lock().await }));
+        }
+        if outlook.available.has_more_for_others {
             turn = None;
+        }
+        if outlook.awaits_acknowledgements {
+            sleep(PAUSED_WAIT).await;
+            return Ok(None);
         }
         tokio::select! {
             biased;
-            () = appended, if !is_at_limit => {}
+            () = appended, if !outlook.is_at_limit && outlook.next_due.is_none() => {}
             () = unclaimed => {}
+            Some(()) = OptionFuture::from(outlook.next_due.map(sleep_until)) => {}
         }
     }
 }
@@ -124,6 +165,7 @@ async fn reserve(
         let mut waits: FuturesUnordered<_> = (0..leaders.len()).map(wait).collect();
         let Ok(Some((first, turn))) = timeout_at(until, waits.next()).await else { break };
         drop(waits);
+        let Some(turn) = turn.transpose() else { break };
         let mut room = ResponseRoom::new(fetch, byte_limit());
         let mut first_turn = Some(turn);
         for leader in leaders[first..].iter().chain(&leaders[..first]) {
@@ -174,9 +216,9 @@ async fn lock_all(
         let at = records.leader.key.at;
         let shard = records.leader.shard.id();
         match unconfirmed.get(&shard) {
-            Some(failure) => (at, Err(core.with_epoch(shard, at, failure.clone()))),
-            None => (at, records.lock(core, member)),
+            Some(failure) => Some((at, Err(core.with_epoch(shard, at, failure.clone())))),
+            None => Some((at, records.lock(core, member).transpose()?)),
         }
     };
-    reserved.into_iter().map(lock).collect()
+    reserved.into_iter().filter_map(lock).collect()
 }

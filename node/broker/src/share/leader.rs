@@ -17,7 +17,7 @@ use super::availability::ShareView;
 use super::locks::Locks;
 use super::settings::GroupSettings;
 use crate::BrokerCore;
-use crate::refusal::{no_leader, not_open, unfollowed};
+use crate::refusal::{no_leader, not_open, unfollowed, unread};
 
 /// A node hands out no new records while its share partitions have this many unfinished ones (G8).
 pub(super) const MAX_UNFINISHED: i64 = 1_000_000;
@@ -43,6 +43,7 @@ impl ShareLeaders {
             id: own.ok_or_else(|| no_leader("the leader has just changed"))?,
             turn: tokio::sync::Mutex::default(),
             search_turn: Arc::default(),
+            isolation_turn: Arc::default(),
             changed: Notify::new(),
             memory: Mutex::default(),
             unfinished_of_node: Arc::clone(&self.unfinished),
@@ -80,6 +81,8 @@ pub(super) struct ShareLeader {
     pub(super) turn: tokio::sync::Mutex<()>,
     /// Held by the one search for the group's first offset, which may outlast its fetch.
     pub(super) search_turn: Arc<tokio::sync::Mutex<()>>,
+    /// Held by the one task that isolates a member.
+    pub(super) isolation_turn: Arc<tokio::sync::Mutex<()>>,
     /// Notified when claims end.
     pub(super) changed: Notify,
     /// Lock this before a shard is read, never while it is.
@@ -113,7 +116,7 @@ impl Drop for ShareLeader {
 }
 
 impl ShareLeader {
-    fn is_current(&self) -> bool {
+    pub(super) fn is_current(&self) -> bool {
         self.shard.leadership().ready && self.shard.read(ShardState::last_leader) == Some(self.id)
     }
 
@@ -183,11 +186,53 @@ impl ShareLeader {
             let unfinished = share.unfinished_count() + locks.locked_beyond(share.end);
             let added = unfinished - std::mem::replace(counted, unfinished);
             let of_node = self.unfinished_of_node.fetch_add(added, Ordering::Relaxed) + added;
-            let marks = state.partition(self.key.at)?.into();
+            let partition = state.partition(self.key.at)?;
             let is_node_full = of_node >= MAX_UNFINISHED;
-            Some(work(&mut ShareView { locks, share, settings, marks, is_node_full }))
+            Some(work(&mut ShareView {
+                at: self.key.at,
+                locks,
+                share,
+                settings,
+                is_compacted: partition.compaction.is_some(),
+                marks: partition.into(),
+                pauses: &core.shares.pauses,
+                is_paused: core.shares.pauses.is_paused(self.shard.id(), self.id.term),
+                is_node_full,
+            }))
         });
         seen.ok_or_else(|| no_leader("the group's start offset has just been reset or deleted"))
+    }
+
+    /// Finds out which records have become due.
+    pub(super) async fn search_due(&self, core: &BrokerCore) -> Result<(), Failure> {
+        let wanted = self.view(core, |view| {
+            Some((
+                view.locks.due.for_delay(view.settings.delay),
+                view.maybe_due()?,
+                view.share.epoch,
+            ))
+        })?;
+        let Some((due, offsets, epoch)) = wanted else { return Ok(()) };
+        let found = due.search(&self.shard, self.key.at, offsets, core.env.clock.now_ms()).await;
+        let found = found.map_err(|error| unread(&error))?;
+        self.end_claims(epoch, |locks, _| locks.due = found);
+        Ok(())
+    }
+
+    /// Shows the locks, even if this node cannot serve now.
+    pub(super) fn with_locks<T>(
+        &self,
+        work: impl FnOnce(&mut Locks, &GroupSettings) -> T,
+    ) -> Option<T> {
+        let LeaderMemory { locks, settings, .. } = &mut *self.memory.lock();
+        locks.as_mut().map(|locks| work(locks, settings))
+    }
+
+    /// Tells the locks if no quorum answers, since their holders cannot acknowledge then.
+    pub(super) fn notice_outage(&self) {
+        if !self.shard.leadership().followed {
+            self.with_locks(|locks, _| locks.note_outage());
+        }
     }
 
     /// Ends claims of an epoch, even if this node cannot serve now.

@@ -1,20 +1,28 @@
 //! Why unfinished records of a share partition are not available now: who holds them, and until
 //! when. It lies over the replicated state and repeats none of it, so the two cannot disagree.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use rangemap::RangeMap;
 use tokio::time::Instant;
 use waymark_node_base::mutants;
 use waymark_node_consensus::ShareCounts;
+use waymark_node_state::groups::MemberId;
 use waymark_node_state::share::{
-    GiveUpCause, RangeOutcome, SharePartition, Unfinished, intersection,
+    CountedOutcome, GiveUpCause, RangeOutcome, RecordOutcome, SharePartition, Unfinished,
+    intersection,
 };
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::calls::{AcknowledgeKind, AcknowledgedRange, AcquiredRange, ShareMember};
+use super::delay::DueRecords;
 use super::settings::GroupSettings;
 use crate::refusal::failure;
+
+/// A share partition remembers so many members that have abandoned a record.
+const MOST_ABANDONING_MEMBERS: usize = 100;
 
 /// What keeps a record from other fetches.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,21 +38,35 @@ pub(super) enum Claim {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RecordLock {
-    holder: ShareMember,
+    pub(super) holder: ShareMember,
+    /// When the holder got or last renewed it.
+    pub(super) since: Instant,
     until: Instant,
-    delivery_count: u16,
+    pub(super) delivery_count: u16,
     /// Decided with the lock, so that a lowered limit gives up no records that came together.
-    is_last_attempt: bool,
+    pub(super) is_last_attempt: bool,
+    /// Whether the leader could take no acknowledgement at some time since then.
+    has_met_outage: bool,
 }
 
 impl RecordLock {
     /// Returns what becomes of the record when this delivery fails.
-    fn failed(&self, is_rejected: bool, settings: &GroupSettings) -> Option<Unfinished> {
-        let at_limit = self.is_last_attempt.then_some(GiveUpCause::DeliveryLimit);
-        let given_up = is_rejected.then_some(GiveUpCause::Rejected).or(at_limit);
-        let stays = given_up.is_none() || settings.dead_letter_topic.is_some();
-        stays.then_some(Unfinished { failures: self.delivery_count, given_up })
+    pub(super) fn failed(&self, settings: &GroupSettings) -> RecordOutcome {
+        let failures = self.delivery_count;
+        match self.is_last_attempt {
+            true => settings.given_up(failures, GiveUpCause::DeliveryLimit),
+            false => RecordOutcome::Failed(Unfinished { failures, given_up: None }),
+        }
     }
+}
+
+/// A lock that has ended without an acknowledgement. Its records stay claimed until their outcome.
+#[derive(Debug)]
+pub(super) struct AbandonedLock {
+    pub(super) offsets: Range<i64>,
+    pub(super) lock: RecordLock,
+    /// For a last attempt: whether its holder had other records of this partition.
+    pub(super) had_others: bool,
 }
 
 /// What one leader knows of one epoch of a share partition, beyond its state.
@@ -57,6 +79,11 @@ pub(super) struct Locks {
     pub(super) keys: RangeMap<i64, Option<u64>>,
     /// No lock and no back-off ends before this.
     pub(super) next_timer: Option<Instant>,
+    pub(super) due: DueRecords,
+    /// The member that this share partition isolates.
+    pub(super) isolated: Option<MemberId>,
+    /// When members last abandoned a record.
+    abandoned_at: BTreeMap<MemberId, Instant>,
 }
 
 pub(super) fn no_lock(offset: i64) -> Failure {
@@ -99,16 +126,23 @@ impl Locks {
         holder: &ShareMember,
         settings: &GroupSettings,
     ) {
-        let until = Instant::now() + settings.lock_duration;
+        let since = Instant::now();
+        let until = since + settings.lock_duration;
         for AcquiredRange { offsets, delivery_count } in ranges.iter().cloned() {
             let is_last_attempt = delivery_count >= settings.delivery_limit;
-            let lock =
-                RecordLock { holder: holder.clone(), until, delivery_count, is_last_attempt };
+            let lock = RecordLock {
+                holder: holder.clone(),
+                since,
+                until,
+                delivery_count,
+                is_last_attempt,
+                has_met_outage: false,
+            };
             self.claim_until(offsets, Claim::Locked(lock), until);
         }
     }
 
-    fn locked(&self) -> impl Iterator<Item = (&Range<i64>, &RecordLock)> {
+    pub(super) fn locked(&self) -> impl Iterator<Item = (&Range<i64>, &RecordLock)> {
         self.claims.iter().filter_map(|(offsets, claim)| match claim {
             Claim::Locked(lock) => Some((offsets, lock)),
             _ => None,
@@ -117,6 +151,21 @@ impl Locks {
 
     pub(super) fn holds_last_attempt(&self, member: &ShareMember) -> bool {
         self.locked().any(|(_, lock)| lock.is_last_attempt && lock.holder.id == member.id)
+    }
+
+    pub(super) fn holds_any(&self, member: &MemberId) -> bool {
+        self.locked().any(|(_, lock)| lock.holder.id == *member)
+    }
+
+    /// Returns whether a member holds a record, or has abandoned one within a time.
+    pub(super) fn is_busy(&self, member: &MemberId, within: Duration) -> bool {
+        self.holds_any(member)
+            || self.abandoned_at.get(member).is_some_and(|time| time.elapsed() < within)
+    }
+
+    /// Returns whether a change of leader would repeat a delivery.
+    pub(super) fn has_deliveries(&self) -> bool {
+        self.claims.iter().any(|(_, claim)| !matches!(claim, Claim::Waiting(_)))
     }
 
     /// Returns the locks that an acknowledgement names, if the member holds them all.
@@ -150,7 +199,7 @@ impl Locks {
         member: &ShareMember,
         ranges: &[AcknowledgedRange],
         settings: &GroupSettings,
-    ) -> Result<Vec<RangeOutcome>, Failure> {
+    ) -> Result<Vec<CountedOutcome>, Failure> {
         let mut held = Vec::new();
         for range in ranges {
             if range.kind == AcknowledgeKind::Renew && !settings.allows_renewal {
@@ -159,16 +208,22 @@ impl Locks {
             }
             held.extend(self.held(member, range)?.into_iter().map(|lock| (range.kind, lock)));
         }
-        let until = Instant::now() + settings.lock_duration;
+        let since = Instant::now();
+        let until = since + settings.lock_duration;
         let mut outcomes = Vec::new();
         for (kind, (offsets, lock)) in held {
             match kind {
-                AcknowledgeKind::Accept => outcomes.push((offsets, None)),
-                AcknowledgeKind::Release => outcomes.push((offsets, lock.failed(false, settings))),
-                AcknowledgeKind::Reject => outcomes.push((offsets, lock.failed(true, settings))),
+                AcknowledgeKind::Accept => outcomes.push((offsets, RecordOutcome::Accepted)),
+                AcknowledgeKind::Release => outcomes.push((offsets, lock.failed(settings))),
+                AcknowledgeKind::Reject => {
+                    let outcome = settings.given_up(lock.delivery_count, GiveUpCause::Rejected);
+                    outcomes.push((offsets, outcome));
+                }
                 AcknowledgeKind::Unlock => self.claims.remove(offsets),
                 AcknowledgeKind::Renew => {
-                    let renewed = RecordLock { until, holder: member.clone(), ..lock };
+                    let holder = member.clone();
+                    let renewed =
+                        RecordLock { holder, since, until, has_met_outage: false, ..lock };
                     self.claim_until(offsets, Claim::Locked(renewed), until);
                 }
             }
@@ -176,19 +231,60 @@ impl Locks {
         Ok(outcomes)
     }
 
-    /// Returns the outcomes of the locks that a session holds at its end.
-    pub(super) fn end_session(
-        &self,
-        member: &ShareMember,
-        settings: &GroupSettings,
-    ) -> Vec<RangeOutcome> {
-        let held = self.locked().filter(|(_, lock)| lock.holder == *member);
-        held.map(|(offsets, lock)| (offsets.clone(), lock.failed(false, settings))).collect()
+    fn locks_where(&self, is_meant: impl Fn(&RecordLock) -> bool) -> Vec<(Range<i64>, RecordLock)> {
+        let meant = self.locked().filter(|(_, lock)| is_meant(lock));
+        meant.map(|(offsets, lock)| (offsets.clone(), lock.clone())).collect()
     }
 
-    /// Ends the back-offs that are over, and returns the outcomes of expired locks.
-    pub(super) fn expire(&mut self, now: Instant, settings: &GroupSettings) -> Vec<RangeOutcome> {
-        let mut outcomes = Vec::new();
+    /// Lets the present locks end without a failed delivery.
+    pub(super) fn note_outage(&mut self) {
+        for (offsets, lock) in self.locks_where(|lock| !lock.has_met_outage) {
+            self.claims.insert(offsets, Claim::Locked(RecordLock { has_met_outage: true, ..lock }));
+        }
+    }
+
+    /// Lets the locks of an expelled member expire, unless a session ends them. A member that
+    /// fetches or renews without heartbeats is alive, so only a silence as long as theirs counts.
+    pub(super) fn note_expulsion(&mut self, member: &MemberId, settings: &GroupSettings) {
+        let silence = settings.session_ms.abs_diff(settings.heartbeat_ms);
+        let is_own = |lock: &RecordLock| lock.holder.id == *member && lock.holder.session == 0;
+        for (offsets, lock) in self.locks_where(is_own) {
+            let until = lock.until.min(lock.since + Duration::from_millis(silence.into()));
+            self.claim_until(offsets, Claim::Locked(RecordLock { until, ..lock }), until);
+        }
+    }
+
+    /// Ends locks, and returns those that count as failed deliveries.
+    fn abandon(&mut self, has_ended: impl Fn(&RecordLock) -> bool) -> Vec<AbandonedLock> {
+        let mut abandoned = Vec::new();
+        for (offsets, lock) in self.locks_where(has_ended) {
+            let member = &lock.holder.id;
+            self.claims.remove(offsets.clone());
+            let had_others = lock.is_last_attempt && self.is_busy(member, lock.since.elapsed());
+            self.abandoned_at.insert(member.clone(), Instant::now());
+            self.isolated.take_if(|isolated| isolated == member);
+            if !lock.has_met_outage || mutants::planted!("outage-counts") {
+                self.claims.insert(offsets.clone(), Claim::Settling);
+                abandoned.push(AbandonedLock { offsets, lock, had_others });
+            }
+        }
+        while self.abandoned_at.len() > MOST_ABANDONING_MEMBERS
+            && let Some((oldest, _)) = self.abandoned_at.iter().min_by_key(|(_, time)| **time)
+        {
+            let oldest = oldest.clone();
+            self.abandoned_at.remove(&oldest);
+        }
+        abandoned
+    }
+
+    /// Ends the locks of a session.
+    pub(super) fn end_session(&mut self, member: &ShareMember) -> Vec<AbandonedLock> {
+        self.isolated.take_if(|isolated| *isolated == member.id);
+        self.abandon(|lock| lock.holder == *member)
+    }
+
+    /// Ends the back-offs and the locks that are over.
+    pub(super) fn expire(&mut self, now: Instant) -> Vec<AbandonedLock> {
         let mut waited = Vec::new();
         self.next_timer = None;
         for (offsets, claim) in self.claims.iter() {
@@ -196,19 +292,16 @@ impl Locks {
                 Claim::Locked(RecordLock { until, .. }) | Claim::Waiting(until) if *until > now => {
                     self.next_timer = Some(self.next_timer.map_or(*until, |next| next.min(*until)));
                 }
-                Claim::Locked(lock) => {
-                    outcomes.push((offsets.clone(), lock.failed(false, settings)))
-                }
                 Claim::Waiting(_) => waited.push(offsets.clone()),
-                Claim::Reserved | Claim::Settling => {}
+                Claim::Locked(_) | Claim::Reserved | Claim::Settling => {}
             }
         }
         waited.into_iter().for_each(|offsets| self.claims.remove(offsets));
-        outcomes
+        self.abandon(|lock| lock.until <= now)
     }
 
     /// Keeps records unavailable until it is known whether their outcomes are stored.
-    pub(super) fn begin_settling(&mut self, outcomes: &[RangeOutcome]) {
+    pub(super) fn begin_settling(&mut self, outcomes: &[CountedOutcome]) {
         for (offsets, _) in outcomes {
             match mutants::planted!("settling-is-available") {
                 true => self.claims.remove(offsets.clone()),

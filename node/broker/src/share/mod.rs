@@ -7,16 +7,21 @@
 //! | `calls` | what listeners send and get |
 //! | `config_keys`, `offset_reset`, `settings`, `configs` | the settings of groups |
 //! | `locks` | who holds a record, and until when |
-//! | `availability` | which records a fetch may get |
+//! | `delay`, `pauses` | records that are not due; shards and members that get none for now |
+//! | `availability`, `obstacles` | which records a fetch may get, and why none |
 //! | `leader` | the share partitions that this node leads |
 //! | `settlements` | the entries of outcomes |
 //! | `reads`, `acquire`, `fetch` | a fetch: its reads, its reserved records, its wait |
 //! | `acknowledge` | acknowledgements, and the end of a session |
+//! | `member_calls` | what nodes tell each other about a member |
+//! | `abandoned`, `isolation` | locks that end unacknowledged; the record that is to blame |
+//! | `operators` | explaining a partition, and giving one record up |
 //! | `reports` | what a partition's leader asks of the group |
 //! | `start_offsets`, `coordination` | what the coordinator asks of the leaders; its calls |
 //! | `letter_topic`, `letter_content`, `dead_letters`, `redrive` | records that are given up |
 //! | `background` | timers, counts and problems |
 
+mod abandoned;
 mod acknowledge;
 mod acquire;
 mod availability;
@@ -26,12 +31,18 @@ mod config_keys;
 mod configs;
 mod coordination;
 mod dead_letters;
+mod delay;
 mod fetch;
+mod isolation;
 mod leader;
 mod letter_content;
 mod letter_topic;
 mod locks;
+mod member_calls;
+mod obstacles;
 mod offset_reset;
+mod operators;
+mod pauses;
 mod reads;
 mod redrive;
 mod reports;
@@ -46,6 +57,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 pub use waymark_node_consensus::ShareCounts;
 use waymark_node_state::share::ShareKey;
+pub use waymark_node_state::share::ShareTotals;
 use waymark_node_state::{Feature, InactiveFeature};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -53,12 +65,14 @@ use waymark_proto::ids::TopicPartition;
 pub(crate) use self::background::run;
 pub use self::calls::{
     AcknowledgeKind, AcknowledgedRange, AcquireMode, AcquiredRange, AcquiredRecords, ByteLimit,
-    FetchedShares, GroupConfigChange, GroupConfigs, MAX_REDRIVE_OFFSETS, MembershipStep,
-    RedriveVerdict, ShareFetch, ShareHeartbeat, ShareMember,
+    FetchedShares, GroupConfigChange, GroupConfigs, MAX_REDRIVE_OFFSETS, MembershipStep, Obstacle,
+    RedriveVerdict, ShareExplanation, ShareFetch, ShareHeartbeat, ShareMember,
 };
 pub use self::config_keys::{DEAD_LETTER_TOPIC, GROUP_KEYS, GroupKey};
 use self::leader::{ShareLeader, ShareLeaders};
+pub(crate) use self::member_calls::{announce, expulsions};
 pub use self::offset_reset::ShareOffsetReset;
+use self::pauses::DeliveryPauses;
 pub use self::settings::GroupSettings;
 use self::settlements::SettlementQueues;
 use crate::refusal::failure;
@@ -72,6 +86,7 @@ const PROPOSAL_TIME: Duration = Duration::from_secs(3);
 pub(crate) struct ShareWork {
     leaders: ShareLeaders,
     settlements: SettlementQueues,
+    pauses: DeliveryPauses,
     /// Notified when a record has been given up.
     letters_due: Notify,
 }
@@ -85,12 +100,19 @@ impl ShareGroups {
         &self.0.core
     }
 
-    fn check_active(&self) -> Result<(), Failure> {
-        if self.core().is_active(Feature::ShareGroups) {
+    fn check_feature(&self, feature: Feature) -> Result<(), Failure> {
+        if self.core().is_active(feature) {
             return Ok(());
         }
+        Err(failure(FailureCode::Unsupported, InactiveFeature(feature).to_string()))
+    }
 
-        Err(failure(FailureCode::Unsupported, InactiveFeature(Feature::ShareGroups).to_string()))
+    fn check_active(&self) -> Result<(), Failure> {
+        self.check_feature(Feature::ShareGroups)
+    }
+
+    fn check_outcomes_active(&self) -> Result<(), Failure> {
+        self.check_feature(Feature::ShareOutcomes)
     }
 
     /// Refuses only by the newest catalog, because a restarted node begins with an old one.

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use rangemap::RangeSet;
-use waymark_node_state::share::intersection;
+use waymark_node_state::share::{CountedOutcome, RecordOutcome, intersection};
 use waymark_node_storage::bundles::DownloadId;
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::batch::UnpackedBatch;
@@ -63,6 +63,8 @@ pub(super) struct ShareRead {
     /// Begins with the wanted offsets, and may end before or after them.
     pub(super) offsets: Range<i64>,
     pub(super) batches: Vec<VisibleBatch>,
+    /// The offsets of markers and aborted batches.
+    hidden: RangeSet<i64>,
 }
 
 impl ShareRead {
@@ -120,12 +122,16 @@ impl ShareRead {
         let log_start = marks()?.log_start;
         match read {
             // A segment keeps deleted records for a while, and no dead letter may copy one.
-            _ if offset < log_start => Ok(Self { offsets: offset..log_start, batches: Vec::new() }),
+            _ if offset < log_start => Ok(Self::empty(offset..log_start)),
             Ok(Some(read)) => Ok(Self::from_batches(offset, read)),
-            Ok(None) => Ok(Self { offsets: offset..log_end.max(offset), batches: Vec::new() }),
+            Ok(None) => Ok(Self::empty(offset..log_end.max(offset))),
             Err(StoreError::Loading(download)) => Err(ShareReadError::Loading(download)),
             Err(error) => Err(unread(&error).into()),
         }
+    }
+
+    fn empty(offsets: Range<i64>) -> Self {
+        Self { offsets, batches: Vec::new(), hidden: RangeSet::new() }
     }
 
     fn from_batches(offset: i64, read: Batches) -> Self {
@@ -135,7 +141,8 @@ impl ShareRead {
             has_gaps: i64::from(batch.record_count) < batch.next_offset - batch.base_offset,
             pieces: pieces[batch.pieces].to_vec(),
         });
-        Self { offsets: offset..read.next_offset, batches: batches.collect() }
+        let hidden = read.hidden.into_iter().filter(|offsets| !offsets.is_empty()).collect();
+        Self { offsets: offset..read.next_offset, batches: batches.collect(), hidden }
     }
 
     /// Returns the offsets without records. Only compacted batches are unpacked for that.
@@ -154,6 +161,17 @@ impl ShareRead {
             (self, gaps)
         };
         if must_unpack { core.env.compute.run(find).await } else { find() }
+    }
+
+    /// Tells the offsets of a gap that compaction has removed from those that the read has hidden.
+    pub(super) fn outcomes_of(&self, gap: Range<i64>, is_compacted: bool) -> Vec<CountedOutcome> {
+        if !is_compacted {
+            return vec![(gap, RecordOutcome::Skipped)];
+        }
+        let hidden = self.hidden.overlapping(&gap);
+        let hidden = hidden.map(|offsets| (intersection(offsets, &gap), RecordOutcome::Skipped));
+        let removed = self.hidden.gaps(&gap).map(|offsets| (offsets, RecordOutcome::Compacted));
+        hidden.chain(removed).collect()
     }
 
     /// Returns the wanted offsets that were read, and the hashes of their keys.

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use waymark_node_base::mutants;
 use waymark_node_state::Catalog;
+use waymark_node_state::share::{GiveUpCause, RecordOutcome, Unfinished};
 
-use super::config_keys::{DEAD_LETTER_TOPIC, GroupKey};
+use super::config_keys::{DEAD_LETTER_TOPIC, DELIVERY_DELAY, GroupKey};
 use super::offset_reset::ShareOffsetReset;
 use crate::logs::Isolation;
 
@@ -25,6 +26,8 @@ pub struct GroupSettings {
     pub offset_reset: ShareOffsetReset,
     /// `share.delivery.count.limit`.
     pub delivery_limit: u16,
+    /// `share.delivery.delay.ms`.
+    pub delay: Duration,
     /// `share.heartbeat.interval.ms`.
     pub heartbeat_ms: i32,
     /// `share.isolation.level`.
@@ -76,6 +79,7 @@ impl GroupSettings {
             offset_reset: ShareOffsetReset::parse(text("share.auto.offset.reset"))
                 .unwrap_or_default(),
             delivery_limit: text("share.delivery.count.limit").parse().unwrap_or_default(),
+            delay: duration(DELIVERY_DELAY),
             heartbeat_ms: text("share.heartbeat.interval.ms").parse().unwrap_or_default(),
             isolation: match text("share.isolation.level") {
                 "read_committed" if !mutants::planted!("aborted-delivered") => Isolation::Committed,
@@ -98,6 +102,20 @@ impl GroupSettings {
         }
         let factor = 2_u32.saturating_pow(u32::from(failures) - 1);
         self.backoff.saturating_mul(factor).min(self.max_backoff)
+    }
+
+    /// Returns what becomes of a record that is given up.
+    pub(super) fn given_up(&self, failures: u16, cause: GiveUpCause) -> RecordOutcome {
+        match self.dead_letter_topic {
+            Some(_) => RecordOutcome::Failed(Unfinished { failures, given_up: Some(cause) }),
+            None => RecordOutcome::Discarded,
+        }
+    }
+
+    /// Returns whether a delivery needs a member that holds no other record at any node.
+    pub(super) fn is_isolated(&self, delivery_count: u16) -> bool {
+        (2..delivery_count).contains(&self.delivery_limit)
+            && !mutants::planted!("extra-attempt-not-isolated")
     }
 
     /// Returns whether a delivery comes without other records. A record that kills its consumer

@@ -11,8 +11,10 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use waymark_node_consensus::{OutcomeLost, Shard};
-use waymark_node_state::share::{RangeOutcome, Settlement, ShareChange, ShareEntry};
-use waymark_node_state::{Command, Refusal, Reply};
+use waymark_node_state::share::{
+    CountedOutcome, RangeOutcome, Settlement, ShareChange, ShareEntry,
+};
+use waymark_node_state::{Command, Feature, Refusal, Reply};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::ShardId;
 
@@ -58,7 +60,7 @@ impl PendingSettlement {
 pub(super) fn settle(
     core: &Arc<BrokerCore>,
     leader: &Arc<ShareLeader>,
-    decide: impl FnOnce(&mut ShareView<'_>) -> Result<Vec<RangeOutcome>, Failure>,
+    decide: impl FnOnce(&mut ShareView<'_>) -> Result<Vec<CountedOutcome>, Failure>,
 ) -> Result<PendingSettlement, Failure> {
     let (epoch, outcomes) = leader.view(core, |view| {
         let outcomes = decide(view).inspect(|outcomes| view.locks.begin_settling(outcomes));
@@ -66,8 +68,26 @@ pub(super) fn settle(
     })?;
     match outcomes? {
         outcomes if outcomes.is_empty() => Ok(PendingSettlement(None)),
-        outcomes => Ok(enqueue(core, leader, epoch, ShareChange::Outcomes(outcomes))),
+        outcomes => Ok(enqueue_outcomes(core, leader, epoch, outcomes)),
     }
+}
+
+/// Starts to write the outcomes of claimed records.
+pub(super) fn enqueue_outcomes(
+    core: &Arc<BrokerCore>,
+    leader: &Arc<ShareLeader>,
+    epoch: i64,
+    outcomes: Vec<CountedOutcome>,
+) -> PendingSettlement {
+    let change = match core.is_active(Feature::ShareOutcomes) {
+        true => ShareChange::Counted(outcomes),
+        false => ShareChange::Outcomes(uncounted(outcomes)),
+    };
+    enqueue(core, leader, epoch, change)
+}
+
+fn uncounted(outcomes: Vec<CountedOutcome>) -> Vec<RangeOutcome> {
+    outcomes.into_iter().map(|(offsets, outcome)| (offsets, outcome.unfinished())).collect()
 }
 
 /// Starts to write a change.
@@ -101,6 +121,7 @@ pub(super) async fn flush(core: &Arc<BrokerCore>, leader: &Arc<ShareLeader>) {
 fn estimated_bytes(settlement: &Settlement) -> usize {
     let items = match &settlement.change {
         ShareChange::Outcomes(outcomes) => outcomes.len(),
+        ShareChange::Counted(outcomes) => outcomes.len(),
         ShareChange::Reopen { offsets, .. } => offsets.len(),
         ShareChange::Letters(batch) => batch.offsets.len(),
     };
@@ -165,7 +186,11 @@ async fn write(
 
 fn conclude(core: &BrokerCore, queued: QueuedSettlement, verdict: Result<(), Failure>) {
     let Settlement { epoch, change, .. } = queued.settlement;
-    let outcomes = if let ShareChange::Outcomes(outcomes) = change { outcomes } else { Vec::new() };
+    let outcomes = match change {
+        ShareChange::Outcomes(outcomes) => outcomes,
+        ShareChange::Counted(outcomes) => uncounted(outcomes),
+        _ => Vec::new(),
+    };
     let has_dead =
         outcomes.iter().filter_map(|(_, outcome)| *outcome).any(|record| record.given_up.is_some());
     queued.leader.end_claims(epoch, |locks, settings| locks.end_settling(outcomes, settings));

@@ -211,7 +211,8 @@ async fn compacted_offsets_are_finished_however_many_they_are() {
         sleep(3 * SECOND).await;
         let delivered = [node.fetch("a", 9).await, node.fetch("a", 9).await].concat();
         assert_eq!(delivered, [(0..1, 1), (2..3, 1), (3_002..3_003, 1)]);
-        assert_eq!(node.lag().await.records, Some(3));
+        let lag = node.lag().await;
+        assert_eq!((lag.records, lag.lost_records), (Some(3), 3_000));
     }
 }
 

@@ -1,7 +1,10 @@
 //! Share groups on one node with paused time, where each delivery can be predicted exactly.
 
 mod beginnings;
+mod blame;
 mod cold_partitions;
+mod counts;
+mod delays;
 mod deliveries;
 mod letters;
 

@@ -1,0 +1,70 @@
+//! Keeps all other records from one member, at every node, while it tries those that have outlived
+//! their last attempt. If it dies then, the record that it holds is the cause.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use waymark_node_consensus::ShareMemberStep;
+
+use super::calls::ShareMember;
+use super::leader::ShareLeader;
+use super::member_calls::call_leaders;
+use super::pauses::Eligible;
+use crate::BrokerCore;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// An idle member that does not fetch its record within this time gives way to another.
+const FETCH_AWAITED: Duration = Duration::from_secs(5);
+
+/// Starts to isolate a member, unless the share partition already isolates one.
+pub(super) fn isolate(core: &Arc<BrokerCore>, leader: &Arc<ShareLeader>, member: &ShareMember) {
+    let Ok(turn) = Arc::clone(&leader.isolation_turn).try_lock_owned() else { return };
+    leader.with_locks(|locks, _| locks.isolated = Some(Arc::clone(&member.id)));
+    core.shares.pauses.isolate(member, leader.key.at);
+    let core = Arc::clone(core);
+    let leader = Arc::clone(leader);
+    let member = member.clone();
+    tokio::spawn(async move {
+        keep_isolated(&core, &leader, &member).await;
+        leader.with_locks(|locks, _| locks.isolated = None);
+        call_leaders(&core, &member, ShareMemberStep::EndIsolation(leader.key.at)).await;
+        drop(turn);
+        leader.changed.notify_waiters();
+    });
+}
+
+/// Returns whether the member holds a record, or `None` once its isolation has no more use.
+fn is_working(core: &BrokerCore, leader: &ShareLeader, member: &ShareMember) -> Option<bool> {
+    let seen = leader.view(core, |view| {
+        let is_working = view.locks.holds_any(&member.id);
+        let has_use = is_working || view.has_available(Eligible::Isolated);
+        (has_use && view.locks.isolated.as_ref() == Some(&member.id)).then_some(is_working)
+    });
+    seen.ok().flatten()
+}
+
+async fn keep_isolated(core: &BrokerCore, leader: &ShareLeader, member: &ShareMember) {
+    let at = leader.key.at;
+    let mut renewed_at = Instant::now();
+    let mut idle_since = Instant::now();
+    while let Some(is_working) = is_working(core, leader, member)
+        && idle_since.elapsed() < FETCH_AWAITED
+    {
+        let is_confirmed = core.shares.pauses.eligible(member, at) == Eligible::Isolated;
+        if !is_confirmed || renewed_at.elapsed() >= RENEWAL_INTERVAL {
+            renewed_at = Instant::now();
+            // A node that does not answer must not keep the record unfinished for ever.
+            let answers = call_leaders(core, member, ShareMemberStep::Isolate(at)).await;
+            if !answers.contains(&Some(true)) {
+                core.shares.pauses.confirm_idle(member, at);
+                leader.changed.notify_waiters();
+            }
+        }
+        if is_working || !is_confirmed {
+            idle_since = Instant::now();
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
