@@ -146,6 +146,8 @@ const HEEDED: &[(&str, &str, &str)] = &[
         "first_offset last_offset acknowledge_type delivery_count",
     ),
     ("RedriveRequest", "shares/mod.rs", "group_id topic partition offsets dry_run"),
+    ("GiveUpRequest", "shares/mod.rs", "group_id topic partition offset dry_run"),
+    ("ExplainSharePartitionRequest", "shares/mod.rs", "group_id topic partition"),
     ("DescribeSharePartitionsRequest", "shares/mod.rs", "group_id"),
     ("DescribeGroupConfigsRequest", "shares/mod.rs", "group_id"),
     ("AlterGroupConfigsRequest", "shares/mod.rs", "validate_only"),

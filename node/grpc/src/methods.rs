@@ -164,6 +164,8 @@ const METHODS: &[(&str, Method)] = &[
     ("/waymark.v1.ShareService/AlterGroupConfigs", change("alter_group_configs")),
     ("/waymark.v1.ShareService/DescribeGroupConfigs", read("describe_group_configs")),
     ("/waymark.v1.ShareService/DescribeSharePartitions", read("describe_share_partitions")),
+    ("/waymark.v1.ShareService/ExplainSharePartition", read("explain_share_partition")),
+    ("/waymark.v1.ShareService/GiveUp", change("give_up")),
     ("/waymark.v1.ShareService/Heartbeat", change("share_heartbeat").free()),
     ("/waymark.v1.ShareService/Receive", read("receive").charged(Rate::Consume)),
     ("/waymark.v1.ShareService/Redrive", change("redrive")),

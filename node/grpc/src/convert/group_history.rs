@@ -295,6 +295,11 @@ pub(crate) fn share_counts(lag: &PartitionLag, name_of: NameOf<'_>) -> Option<v1
         locked: counts.locked,
         waiting: counts.waiting,
         dead: counts.dead,
+        totals: counts.totals.map(|totals| v1::ShareTotals {
+            accepted: totals.accepted,
+            retried: totals.retried,
+            given_up: totals.given_up,
+        }),
     })
 }
 

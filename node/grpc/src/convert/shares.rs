@@ -9,8 +9,8 @@ use waymark_node_broker::limits::{MAX_ID, group_id};
 use waymark_node_broker::logs::ReadView;
 use waymark_node_broker::share::{
     AcknowledgeKind, AcknowledgedRange, GROUP_KEYS, GroupConfigChange, GroupConfigs, GroupKey,
-    GroupSettings, MAX_REDRIVE_OFFSETS, MembershipStep, RedriveVerdict, ShareHeartbeat,
-    ShareMember,
+    GroupSettings, MAX_REDRIVE_OFFSETS, MembershipStep, Obstacle, RedriveVerdict, ShareExplanation,
+    ShareHeartbeat, ShareMember,
 };
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
@@ -166,6 +166,43 @@ pub(crate) fn verdict(verdict: RedriveVerdict) -> v1::RedriveVerdict {
         RedriveVerdict::Unfinished => v1::RedriveVerdict::Unfinished,
         RedriveVerdict::Gone => v1::RedriveVerdict::Gone,
         RedriveVerdict::Later => v1::RedriveVerdict::Later,
+    }
+}
+
+pub(crate) fn record_offset(given: Option<i64>) -> Result<i64, Failure> {
+    count("offset", given)
+}
+
+fn obstacle(obstacle: Obstacle) -> v1::DeliveryObstacle {
+    match obstacle {
+        Obstacle::Locked => v1::DeliveryObstacle::Locked,
+        Obstacle::Backoff => v1::DeliveryObstacle::Backoff,
+        Obstacle::Delay => v1::DeliveryObstacle::Delay,
+        Obstacle::KeyOrder => v1::DeliveryObstacle::KeyOrder,
+        Obstacle::PartitionLimit => v1::DeliveryObstacle::PartitionLimit,
+        Obstacle::NodeLimit => v1::DeliveryObstacle::NodeLimit,
+        Obstacle::DeadLetters => v1::DeliveryObstacle::DeadLetters,
+        Obstacle::OpenTransaction => v1::DeliveryObstacle::OpenTransaction,
+        Obstacle::LeaderTransfer => v1::DeliveryObstacle::LeaderTransfer,
+    }
+}
+
+pub(crate) fn explanation(explained: ShareExplanation) -> v1::ExplainSharePartitionResponse {
+    let (kind, sentence) = explained.obstacle.unzip();
+    let unfinished =
+        explained.unfinished.into_iter().map(|(offsets, record)| v1::UnfinishedRange {
+            first_offset: Some(offsets.start),
+            last_offset: Some(offsets.end - 1),
+            failed_deliveries: record.failures.into(),
+            dead: record.given_up.is_some(),
+        });
+    v1::ExplainSharePartitionResponse {
+        obstacle: kind.map(obstacle).unwrap_or_default().into(),
+        explanation: sentence.unwrap_or_default(),
+        blocking_offset: explained.blocking_offset,
+        end_offset: Some(explained.end),
+        unfinished: unfinished.collect(),
+        ..Default::default()
     }
 }
 

@@ -13,6 +13,7 @@ use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::admin::ConfigOperation;
 use waymark_node_broker::limits::group_id;
 use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicPartition;
 use waymark_proto::v1;
 use waymark_proto::v1::share_service_server::ShareService;
 
@@ -20,8 +21,8 @@ use super::Api;
 use super::call::CallContext;
 use super::convert::group_history::{group_lag, share_counts};
 use super::convert::shares::{
-    acknowledged_ranges, assignment, config_change, configs, heartbeat, lock_duration_ms, member,
-    redrive_offsets, verdict,
+    acknowledged_ranges, assignment, config_change, configs, explanation, heartbeat,
+    lock_duration_ms, member, record_offset, redrive_offsets, verdict,
 };
 use super::fan_out::ask_leaders;
 use super::node_clients;
@@ -80,6 +81,35 @@ impl ShareService for Api {
     ) -> Result<Response<v1::RedriveResponse>, Status> {
         let (call, request) = CallContext::split(request);
         self.redriven(&call, &request).await.map(Response::new).map_err(self.refused(&call))
+    }
+
+    async fn give_up(
+        &self,
+        request: Request<v1::GiveUpRequest>,
+    ) -> Result<Response<v1::GiveUpResponse>, Status> {
+        let (call, request) = CallContext::split(request);
+        let operation = ConfigOperation { validate_only: request.dry_run, deadline: call.deadline };
+        let given_up = async {
+            let group = group_id(&request.group_id)?;
+            let offset = record_offset(request.offset)?;
+            let at = self.shared_partition(request.topic.as_ref(), request.partition).await?;
+            self.guard.give_up(group, at, offset, operation).await
+        };
+        let dead_letter_topic = given_up.await.map_err(self.refused(&call))?.unwrap_or_default();
+        Ok(Response::new(v1::GiveUpResponse { dead_letter_topic, ..Default::default() }))
+    }
+
+    async fn explain_share_partition(
+        &self,
+        request: Request<v1::ExplainSharePartitionRequest>,
+    ) -> Result<Response<v1::ExplainSharePartitionResponse>, Status> {
+        let (call, request) = CallContext::split(request);
+        let explained = async {
+            let group = group_id(&request.group_id)?;
+            let at = self.shared_partition(request.topic.as_ref(), request.partition).await?;
+            self.guard.explain_share(group, at).await
+        };
+        explained.await.map(explanation).map(Response::new).map_err(self.refused(&call))
     }
 
     async fn describe_share_partitions(
@@ -155,6 +185,15 @@ impl Api {
             .collect())
     }
 
+    async fn shared_partition(
+        &self,
+        topic: Option<&v1::TopicRef>,
+        partition: Option<i32>,
+    ) -> Result<TopicPartition, Failure> {
+        let topics = self.topics_of([(topic, partition)].into_iter()).await;
+        Ok(topics.partition(topic, partition)?.1)
+    }
+
     async fn redriven(
         &self,
         call: &CallContext,
@@ -162,9 +201,7 @@ impl Api {
     ) -> Result<v1::RedriveResponse, Failure> {
         let group = group_id(&request.group_id)?;
         let offsets = redrive_offsets(&request.offsets)?;
-        let topics =
-            self.topics_of([(request.topic.as_ref(), request.partition)].into_iter()).await;
-        let (_, at) = topics.partition(request.topic.as_ref(), request.partition)?;
+        let at = self.shared_partition(request.topic.as_ref(), request.partition).await?;
         let operation = ConfigOperation { validate_only: request.dry_run, deadline: call.deadline };
         let verdicts = self.guard.redrive(group, at, &offsets, operation).await?;
         let by_offset: BTreeMap<_, _> = offsets.into_iter().zip(verdicts).collect();

@@ -184,6 +184,8 @@ fn of_share_groups() -> GrpcRows {
         row!("read group, read topic", "ShareService/Receive", ReceiveRequest, group_id: group(), member_id: "a".into(), partitions: partitions, max_records: 1).showing(RECORD),
         row!("read group, read topic", "ShareService/Settle", SettleRequest, group_id: group(), member_id: "a".into(), settlements: vec![settlement]),
         row!("read group, read topic", "ShareService/Redrive", RedriveRequest, group_id: group(), topic: named(TOPIC), partition: Some(0), offsets: vec![0]),
+        row!("read group, read topic", "ShareService/GiveUp", GiveUpRequest, group_id: group(), topic: named(TOPIC), partition: Some(0), offset: Some(0)),
+        row!("describe group, describe topic", "ShareService/ExplainSharePartition", ExplainSharePartitionRequest, group_id: group(), topic: named(TOPIC), partition: Some(0)),
         row!("describe group, describe topic", "ShareService/DescribeSharePartitions", DescribeSharePartitionsRequest, group_id: group()).showing(TOPIC),
     ]
 }

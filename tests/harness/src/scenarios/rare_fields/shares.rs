@@ -33,7 +33,28 @@ pub(super) async fn accept_and_redrive(caller: &mut FieldCaller, topic: &TopicRe
             found => same(&found, &Some(verdict), "a redrive has another verdict")?,
         }
     }
+    rehearse_give_up(caller, group, topic, offset).await?;
     caller.send(&heartbeat(MembershipStep::Leave)).await
+}
+
+/// Checks that a dry run leaves a redriven record unfinished.
+async fn rehearse_give_up(
+    caller: &mut FieldCaller,
+    group: &str,
+    topic: &TopicRef,
+    offset: i64,
+) -> Checked {
+    let give_up = v1! { GiveUpRequest {
+        group_id: group, topic: topic.clone(), partition: 0, offset: offset, dry_run: true,
+    } };
+    caller.send(&give_up).await?;
+    let explain =
+        v1!(ExplainSharePartitionRequest { group_id: group, topic: topic.clone(), partition: 0 });
+    let unfinished = caller.ask::<v1::ExplainSharePartitionResponse>(&explain).await?.unfinished;
+    let is_unfinished = unfinished
+        .iter()
+        .any(|range| (range.first_offset()..=range.last_offset()).contains(&offset));
+    same(&is_unfinished, &true, "a dry run has given a record up")
 }
 
 /// Checks that a validation changes no setting.
