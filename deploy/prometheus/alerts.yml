@@ -376,6 +376,15 @@ groups:
           summary: "group {{ $labels.group }} has given up jobs of {{ $labels.topic }} within an hour"
           description: "`waymark group lag` counts them. Mend the worker, and bring back those with dead letters by `waymark group redrive`."
 
+      - alert: WaymarkTeamMistake
+        expr: sum by (cause) (waymark_team_mistakes) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A team's work waits because of its settings or its programs: {{ $labels.cause }}"
+          description: "A note of `waymark cluster health` names the cure. Restarts and upgrades can go on."
+
       # A group that gives up many records has some dead ones at every moment, but its start offset moves on.
       - alert: WaymarkDeadLettersWait
         expr: >-

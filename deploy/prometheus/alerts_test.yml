@@ -97,6 +97,18 @@ tests:
         eval_time: 12m
         exp_samples: [{ labels: '{group="g"}', value: 0 }]
 
+  - name: a team makes a mistake, and mends it
+    interval: 1m
+    input_series:
+      - series: 'waymark_team_mistakes{instance="a", cause="dead_letters"}'
+        values: '0x10 1x20 0x10'
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 13m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkTeamMistake"}', value: 1 }]
+      - { expr: count(ALERTS), eval_time: 40m, exp_samples: [] }
+
   - name: the topic for dead letters is deleted, and created again half an hour later
     interval: 1m
     input_series:

@@ -5,6 +5,9 @@
 pub const TOPIC: &str = "__dlq.errors.topic";
 /// The id of that topic. Kafka writes all other headers too.
 pub const TOPIC_ID: &str = "__dlq.errors.topic.id";
+/// What a node renames [`TOPIC_ID`] to when a client writes it to a topic for dead letters. Only a
+/// record with [`TOPIC_ID`] is a letter.
+pub const COPIED_TOPIC_ID: &str = "__dlq.copied.topic.id";
 /// The original's partition.
 pub const PARTITION: &str = "__dlq.errors.partition";
 /// The original's offset.

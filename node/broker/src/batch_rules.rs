@@ -7,7 +7,9 @@ use waymark_node_state::batch::BatchHeader;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 
+use super::records::too_large;
 use super::refusal::no_leader;
+use super::share::without_forged_letters;
 use super::time_limits::check_time;
 use super::{BrokerCore, batch_validation};
 
@@ -36,10 +38,14 @@ impl BrokerCore {
         topic: TopicId,
         batch: Bytes,
         header: &BatchHeader,
-        BatchRules { log_append_time, is_compacted, version, .. }: BatchRules,
+        BatchRules { log_append_time, is_compacted, version, largest }: BatchRules,
     ) -> Result<Bytes, Failure> {
         let times = batch_validation::check_records(&batch, is_compacted)?;
         self.check_schemas(topic, &batch)?;
+        let batch = without_forged_letters(self, topic, batch)?;
+        if i32::try_from(batch.len()).map_or(true, |len| len > largest) {
+            return Err(too_large(largest));
+        }
         if log_append_time {
             return Ok(batch);
         }

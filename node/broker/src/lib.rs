@@ -27,6 +27,7 @@
 //! | `cluster` | node liveness, leaders, health and replica comparison |
 //! | `balance` | where replicas and leaders belong as nodes join and leave |
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
+//! | `team_mistakes` | what a team has caused, as notes and a metric |
 //! | `checked_clock`, `future_times` | the time of an append, and notes on times that keep records |
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
 //! | `tiering` | uploads to the bucket, the claim on it, and sweeps |
@@ -88,6 +89,7 @@ mod sequence_starts;
 pub mod share;
 mod startup;
 mod stats;
+mod team_mistakes;
 mod tenants;
 mod tiering;
 mod time_limits;
@@ -210,6 +212,7 @@ struct BrokerCore {
     transactions_seen: transactions::Ages,
     registry: schemas::RegistryWork,
     shares: share::ShareWork,
+    team_mistakes: Mutex<BTreeMap<&'static str, u64>>,
     tenants: tenants::StoredBytes,
     stats: BrokerStats,
     sampled: Mutex<metric_history::SampledMetrics>,
@@ -263,6 +266,7 @@ impl Broker {
             transactions_seen: transactions::Ages::default(),
             registry: schemas::RegistryWork::default(),
             shares: share::ShareWork::default(),
+            team_mistakes: Mutex::default(),
             tenants: tenants::StoredBytes::default(),
             stats: BrokerStats::default(),
             sampled: Mutex::default(),

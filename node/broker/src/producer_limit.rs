@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use waymark_node_base::mutants;
-use waymark_node_consensus::{HealthIssue, Shard};
+use waymark_node_consensus::{Note, Shard};
 use waymark_node_state::ProducerStatus;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -53,20 +53,17 @@ pub(super) async fn run(core: &Arc<BrokerCore>) {
     let limit = core.options.settings.max_producers as usize;
     loop {
         sleep(CHECK_INTERVAL).await;
-        let mut issues = Vec::new();
+        let mut notes = Vec::new();
         for shard in core.led_shards() {
             if shard.read(|state| state.active_producers()) >= limit - limit / 10 {
                 make_room(core, &shard, limit - limit / 5).await;
             }
             if shard.read(|state| state.active_producers()) >= limit {
-                issues.push(HealthIssue {
-                    shard: shard.id(),
-                    what: explanation(limit),
-                    never_runs: false,
-                });
+                let subject = format!("producers of shard {}", shard.id());
+                notes.push(Note { subject, message: explanation(limit) });
             }
         }
-        core.consensus.set_issues("producers", issues);
+        core.set_team_mistakes("producers", notes);
     }
 }
 

@@ -95,6 +95,10 @@ impl Broker {
             None => core.checked_records(at.topic, batch.batch, &header, rules),
         };
         let checked = checked.inspect_err(|_| core.release(length))?;
+        if checked.len() != length {
+            core.release(length);
+            core.admit(checked.len())?;
+        }
         let resumes = header.sequence.is_some() && core.is_active(Feature::KafkaCompatibility);
         let sequence_rule = if resumes { sequence_rule } else { SequenceRule::Strict };
         let (sender, receiver) = oneshot::channel();

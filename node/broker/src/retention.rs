@@ -21,6 +21,7 @@ use waymark_node_storage::shard_store::SegmentInfo;
 use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
 use super::old_timestamps::OldTimestamps;
+use super::share::{LETTER_HOLD_MS, first_uncopied};
 use super::{BrokerCore, idle_producers};
 
 pub(super) const PROPOSAL_TIME: Duration = Duration::from_secs(10);
@@ -80,13 +81,15 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
     });
     let (mut items, mut early) = (Vec::new(), BTreeSet::new());
     let mut displaced = 0;
+    let uncopied = first_uncopied(core, shard);
     for (at, log, settings) in partitions {
         let mut segments = dated_by_bundles(shard, at);
         let horizon = horizon(&settings, clock);
         if let Some(horizon) = horizon {
             date(shard, at, log.start, &mut segments, horizon).await;
         }
-        let Some(to) = new_log_start(&segments, log, &settings, clock) else { continue };
+        let to = start_sparing(uncopied.get(&at).copied(), &segments, log, &settings, clock);
+        let Some(to) = to else { continue };
         // The records of an open transaction stay, or its commit would lose them.
         let stable = shard.read(|state| state.partition(at).map_or(0, |it| it.last_stable_offset));
         let mut ends = segments.iter().map(|segment| segment.next_offset);
@@ -236,6 +239,20 @@ fn new_log_start(
         None => due,
     };
     going.last().map(|segment| segment.next_offset)
+}
+
+/// Like [`new_log_start`], but lets an original that a letter has yet to copy expire later.
+fn start_sparing(
+    original: Option<i64>,
+    segments: &[SegmentInfo],
+    log: LogBounds,
+    settings: &PartitionSettings,
+    clock: Option<i64>,
+) -> Option<i64> {
+    let floor = original.into_iter().chain(log.floor).min();
+    let sparing = new_log_start(segments, LogBounds { floor, ..log }, settings, clock);
+    let earlier = clock.map(|now_ms| now_ms.saturating_sub(LETTER_HOLD_MS));
+    sparing.max(original.and_then(|_| new_log_start(segments, log, settings, earlier)))
 }
 
 /// Counts the expired segments to remove despite a hold at `floor`: all below the floor, and then

@@ -17,6 +17,7 @@ impl Command {
             Self::Group(entry) => return entry.change.feature(),
             Self::Catalog(command) => return command.feature(),
             Self::Compaction(_) => return Some(Feature::Compaction),
+            Self::Share(ShareEntry::FenceLetters { .. }) => return Some(Feature::LetterAuthors),
             Self::Share(ShareEntry::TopicSizes { .. }) => return Some(Feature::ShareTopicSizes),
             Self::Share(ShareEntry::Settle(items)) => {
                 let needed = items.iter().map(|item| item.change.feature());

@@ -98,6 +98,27 @@ impl UnpackedBatch {
         Ok(batches)
     }
 
+    /// Returns the batch with another key for each header that has the `old` one, if any has.
+    ///
+    /// # Errors
+    /// Fails if the codec does, or if the keys differ in length.
+    pub fn with_header_renamed(&self, old: &str, new: &str) -> Result<Option<Bytes>, BadBatch> {
+        if old.len() != new.len() {
+            return Err(BadBatch("a header's new key has another length"));
+        }
+        let mut renamed: Option<BytesMut> = None;
+        let keys = self.records().flat_map(|record| record.header_keys());
+        for key in keys.filter(|key| *key == old.as_bytes()) {
+            let start = key.as_ptr().addr() - self.body.as_ptr().addr();
+            let body = renamed.get_or_insert_with(|| BytesMut::from(&self.body[..]));
+            body[start..start + new.len()].copy_from_slice(new.as_bytes());
+        }
+        let Some(body) = renamed else { return Ok(None) };
+        let payload = self.codec.compress(body.freeze())?;
+        let ReceivedBatch { header, base_offset, leader_epoch, .. } = self.batch;
+        Ok(Some(assemble(&header, base_offset, leader_epoch, &payload)))
+    }
+
     fn kept<'a>(
         &'a self,
         offsets: &'a Range<i64>,

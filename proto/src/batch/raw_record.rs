@@ -47,6 +47,16 @@ impl<'a> RawRecord<'a> {
         last
     }
 
+    /// Returns the keys of its headers.
+    pub(super) fn header_keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let mut fields = UnreadFields(self.content);
+        let count = fields.bytes().and_then(|_key| fields.bytes()).and_then(|_| fields.number());
+        (0..count.unwrap_or(0)).map_while(move |_| {
+            let key = fields.bytes().ok()?;
+            fields.bytes().ok().and(key)
+        })
+    }
+
     /// Returns the producer's timestamp, given the base timestamp of the record's batch.
     #[must_use]
     pub fn timestamp_ms(&self, base_timestamp: i64) -> i64 {

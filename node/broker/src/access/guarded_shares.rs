@@ -238,7 +238,7 @@ impl Guard {
         let change = change.checked()?;
         let text = change.to_string();
         let shares = self.shares(Some(&text))?;
-        let altered = shares.alter_configs(change, operation);
+        let altered = shares.alter_configs(change, Some(self.as_author()?), operation);
         if operation.validate_only { altered.await } else { self.logging(&text, altered).await }
     }
 }

@@ -32,6 +32,7 @@ mod guarded_audit;
 mod guarded_backup;
 mod guarded_bucket;
 mod guarded_groups;
+mod guarded_letters;
 mod guarded_logs;
 mod guarded_metrics;
 mod guarded_mirror;
@@ -142,7 +143,12 @@ impl AccessControl {
     pub fn new(parts: AccessParts) -> Arc<Self> {
         let (passwords, tokens, usage, audit) = Default::default();
         let lowest = if mutants::planted!("restart-revives-acl") { 0 } else { u64::MAX };
-        Arc::new(Self { parts, lowest_version: lowest.into(), passwords, tokens, usage, audit })
+        let lowest_version = lowest.into();
+        let control = Arc::new(Self { parts, lowest_version, passwords, tokens, usage, audit });
+        if let Some(shares) = control.parts.store.shares(None) {
+            shares.check_authors_with(&control);
+        }
+        control
     }
 
     /// Returns the handle through which a caller reaches the broker.

@@ -36,6 +36,7 @@ impl BrokerCore {
             .chain(self.balance_notes())
             .chain(of_racks.into_iter().flatten())
             .chain(self.leader_racks_note())
+            .chain(crate::share::missing_authors_note(self))
             .chain(about)
             .collect()
     }

@@ -77,23 +77,30 @@ fn survey(core: &BrokerCore) -> bool {
     !all.is_empty()
 }
 
+/// Publishes the mistakes of teams, and returns the faults of the cluster.
 fn problems(core: &BrokerCore, leaders: &[Arc<ShareLeader>]) -> Vec<Note> {
-    let waiting = leaders.iter().filter_map(|leader| {
-        let (since, why) = leader.memory.lock().letter_problem.clone()?;
-        let lasts = since.elapsed() >= LETTER_PATIENCE && dead_letters::has_dead(leader);
-        lasts.then_some((&leader.key.group, why))
-    });
-    let of_groups =
-        BTreeMap::from_iter(waiting).into_iter().take(MOST_PROBLEMS).map(|(group, why)| Note {
-            subject: format!("group {group}"),
-            message: format!("its dead letters wait on node {}, because {why}", core.node),
-        });
     let of_node = core.shares.leaders.is_full().then(|| Note {
-        subject: format!("node {}", core.node),
+        subject: format!("queues of node {}", core.node),
         message: format!(
             "its share groups have {MAX_UNFINISHED} unfinished records, so they get no new ones. \
              Let the members finish them, or delete unused share groups"
         ),
     });
-    of_groups.chain(of_node).collect()
+    core.set_team_mistakes("unfinished_records", Vec::from_iter(of_node));
+    core.set_team_mistakes("dead_letters", waiting_letters(core, leaders, true));
+    waiting_letters(core, leaders, false).into_iter().take(MOST_PROBLEMS).collect()
+}
+
+fn waiting_letters(core: &BrokerCore, leaders: &[Arc<ShareLeader>], by_mistake: bool) -> Vec<Note> {
+    let waiting = leaders.iter().filter_map(|leader| {
+        let memory = leader.memory.lock();
+        let (since, why) = memory.letter_problem.clone()?;
+        let lasts = since.elapsed() >= LETTER_PATIENCE && dead_letters::has_dead(leader);
+        (lasts && memory.is_letter_mistake == by_mistake).then_some((&leader.key.group, why))
+    });
+    let notes = BTreeMap::from_iter(waiting).into_iter().map(|(group, why)| Note {
+        subject: format!("group {group}"),
+        message: format!("its dead letters wait on node {}, because {why}", core.node),
+    });
+    notes.collect()
 }

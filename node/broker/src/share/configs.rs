@@ -4,17 +4,20 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use tokio::time::Instant;
-use waymark_node_state::{Catalog, CatalogCommand};
+use waymark_node_state::{Catalog, CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::ShareGroups;
 use super::calls::{GroupConfigChange, GroupConfigs};
 use super::config_keys::{DEAD_LETTER_TOPIC, DELIVERY_DELAY, GROUP_KEYS, GroupKey};
+use super::letter_author::{AUTHOR_KEY, LetterAuthor};
 use super::letter_topic::letter_topic;
 use super::settings::GroupSettings;
+use crate::access::Operation;
 use crate::admin::ConfigOperation;
 use crate::limits::group_id;
 use crate::refusal::failure;
+use crate::team_mistakes::is_team_mistake;
 
 fn invalid(why: String) -> Failure {
     failure(FailureCode::InvalidConfig, why)
@@ -74,6 +77,7 @@ fn configs_after(catalog: &Catalog, group: &str, ops: &[(String, Option<String>)
             None => values.remove(key),
         };
     }
+    values.remove(AUTHOR_KEY);
     let topic = GroupSettings::from_configs(&values).dead_letter_topic;
     let dead_letter_problem = topic.and_then(|name| letter_topic(catalog, &name).err());
     GroupConfigs { values, dead_letter_problem }
@@ -113,7 +117,26 @@ impl ShareGroups {
     ) -> Result<GroupConfigs, Failure> {
         group_id(group)?;
         self.core().catalog_barrier(deadline).await?;
-        self.core().catalog(|catalog| configs_after(catalog, group, &[]))
+        let configs = self.core().catalog(|catalog| configs_after(catalog, group, &[]))?;
+        Ok(self.with_author_problem(group, configs))
+    }
+
+    /// Adds why the author cannot write letters. Only a partition's leader knows what it must read.
+    fn with_author_problem(&self, group: &str, mut configs: GroupConfigs) -> GroupConfigs {
+        let core = self.core();
+        let check = || -> Result<(), Failure> {
+            let found = core.catalog(|catalog| {
+                let topic = catalog.topic_named(configs.values.get(DEAD_LETTER_TOPIC)?)?;
+                Some((LetterAuthor::of(catalog, group)?, topic.id, topic.name.clone()))
+            })?;
+            let Some((author, id, name)) = found else { return Ok(()) };
+            author.guard(core)?.check_author(Operation::Write, &name, false)?;
+            core.check_tenant_has_room(id)
+        };
+        if let Some(mistake) = check().err().filter(is_team_mistake) {
+            configs.dead_letter_problem.get_or_insert_with(|| mistake.message.clone());
+        }
+        configs
     }
 
     pub(crate) async fn configured_groups(
@@ -128,6 +151,7 @@ impl ShareGroups {
     pub(crate) async fn alter_configs(
         &self,
         mut change: GroupConfigChange,
+        caller: Option<LetterAuthor>,
         ConfigOperation { validate_only, deadline }: ConfigOperation,
     ) -> Result<GroupConfigs, Failure> {
         let core = self.core();
@@ -140,12 +164,21 @@ impl ShareGroups {
             let defaults = GROUP_KEYS.iter().map(|known| (known.key.name.to_owned(), None));
             change.ops.splice(..0, defaults);
         }
-        let configs = core.catalog(|catalog| check_together(catalog, &change))??;
+        let mut configs = core.catalog(|catalog| check_together(catalog, &change))??;
         if !validate_only {
+            let group = change.group.clone();
+            // Another node may have learnt of the feature first.
+            let has_authors = core.is_active(Feature::LetterAuthors)
+                || core.catalog(|catalog| LetterAuthor::of(catalog, &group).is_some())?;
+            if let Some(caller) = caller.filter(|_| has_authors) {
+                let topic = configs.values.get(DEAD_LETTER_TOPIC);
+                caller.sign(&mut change.ops, topic.is_some_and(|name| !name.is_empty()));
+            }
             let command = CatalogCommand::AlterGroup { group: change.group, ops: change.ops };
             let command = self.0.audited(command);
             Box::pin(core.change_catalog(command, FailureCode::InvalidConfig, deadline)).await?;
             core.announce_catalog(deadline).await;
+            configs = self.with_author_problem(&group, configs);
         }
         Ok(configs)
     }

@@ -1,11 +1,13 @@
 //! Writes exactly one letter for each dead record, in three entries (S35): the first fixes a batch
 //! and its producer epoch, the second appends it, and the third finishes the records. A successor
-//! repeats the second, and the destination recognises the repeat as that of any producer.
+//! or a retry has the destination fence the batch, and begins anew unless it was stored. Before the
+//! feature `letter-authors` it repeats the second, which the destination recognises.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use tokio::sync::Semaphore;
@@ -13,21 +15,27 @@ use tokio::time::{Instant, sleep, timeout};
 use waymark_node_base::mutants;
 use waymark_node_state::catalog::{TopicEntry, TopicPhase};
 use waymark_node_state::command::{Produce, ProduceItem};
-use waymark_node_state::share::{LetterBatch, ShareChange, ShareKey, SharePartition, Unfinished};
-use waymark_node_state::{Catalog, Command, Reply, SequenceRule};
+use waymark_node_state::share::{
+    LetterBatch, ShareChange, ShareEntry, ShareKey, SharePartition, Unfinished,
+};
+use waymark_node_state::{Catalog, Command, Feature, Refusal, Reply, SequenceRule};
 use waymark_proto::batch::{self, Compression, PlainRecord, ProducerStamp};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicPartition};
 
 use super::PROPOSAL_TIME;
 use super::leader::ShareLeader;
+use super::letter_author::LetterAuthor;
 use super::letter_content::LetterWriter;
 use super::letter_topic::letter_topic;
+use super::settings::GroupSettings;
 use super::settlements::{enqueue, flush};
 use crate::BrokerCore;
+use crate::access::{Guard, Operation};
 use crate::batch_validation::stamp_time;
 use crate::disk_full::storage_full;
 use crate::refusal::{failure, not_open, refused, unexpected, unproposed};
+use crate::team_mistakes::is_team_mistake;
 
 /// The most letters in a batch.
 const LETTERS_PER_BATCH: usize = 500;
@@ -81,7 +89,12 @@ async fn write_all(
         let permit = permits.acquire().await;
         let written = Box::pin(write_batch(core, &leader)).await;
         drop(permit);
-        let before = leader.memory.lock().letter_problem.take();
+        let is_mistake = written.as_ref().is_err_and(is_team_mistake);
+        let was_mistake =
+            std::mem::replace(&mut leader.memory.lock().is_letter_mistake, is_mistake);
+        // An election must not turn a long wait for a team into a problem of the cluster at once.
+        let before =
+            leader.memory.lock().letter_problem.take().filter(|_| was_mistake == is_mistake);
         if let Err(failure) = written {
             let since = before.map_or_else(Instant::now, |(since, _)| since);
             leader.memory.lock().letter_problem = Some((since, failure.to_string()));
@@ -147,29 +160,62 @@ fn records_at(
         .collect()
 }
 
-/// Takes the pending batch, or else a new one, through its entries.
+async fn store(
+    core: &Arc<BrokerCore>,
+    leader: &Arc<ShareLeader>,
+    share: &SharePartition,
+    change: ShareChange,
+) -> Result<(), Failure> {
+    enqueue(core, leader, share.epoch, change).applied(Instant::now() + PROPOSAL_TIME).await
+}
+
+fn finishing(offsets: &[i64]) -> ShareChange {
+    ShareChange::Outcomes(offsets.iter().map(|offset| (*offset..offset + 1, None)).collect())
+}
+
+/// Ends the pending batch, and takes a new one through its entries.
 async fn write_batch(core: &Arc<BrokerCore>, leader: &Arc<ShareLeader>) -> Result<(), Failure> {
-    let share = leader.view(core, |view| view.share.clone())?;
-    let store =
-        |change| enqueue(core, leader, share.epoch, change).applied(Instant::now() + PROPOSAL_TIME);
-    let finish = |offsets: &[i64]| {
-        store(ShareChange::Outcomes(
-            offsets.iter().map(|offset| (*offset..offset + 1, None)).collect(),
-        ))
-    };
+    let mut share = leader.view(core, |view| view.share.clone())?;
     // An old catalog would take a new topic for deleted, or the group for one without letters.
     core.catalog_barrier(Instant::now() + PROPOSAL_TIME).await?;
-    let settings = leader.settings(core)?;
+    let group = &*leader.key.group;
+    // One look, or new settings could meet the rights of their former author.
+    let (settings, author) = core
+        .catalog(|catalog| (GroupSettings::of(catalog, group), LetterAuthor::of(catalog, group)))?;
     let source = leader.key.at;
     let source_topic = core.topic_name(source.topic).ok_or_else(not_open)?;
     // A letter about a letter would come back to the group for ever.
     let Some(name) = settings.dead_letter_topic.as_ref().filter(|name| **name != source_topic)
     else {
-        return finish(&Vec::from_iter(share.dead())).await;
+        let all = finishing(&Vec::from_iter(share.dead()));
+        return store(core, leader, &share, all).await;
     };
+    if let Some(batch) = share.letters.as_mut().filter(|batch| !batch.offsets.is_empty())
+        && mutants::planted!("parcel-changes-on-retry")
+    {
+        batch.producer_id = core.new_producer_id(Instant::now() + PROPOSAL_TIME).await?;
+    }
+    let can_fence = author.is_some() || core.is_active(Feature::LetterAuthors);
+    if let Some(pending) = share.pending_letters().filter(|_| can_fence) {
+        if is_stored_or_fence(core, pending).await? {
+            return store(core, leader, &share, finishing(&pending.offsets)).await;
+        }
+        // An empty batch for another topic withdraws the pending one.
+        let empty = next_batch(core, &share, source, &[]).await?;
+        store(core, leader, &share, ShareChange::Letters(empty.clone())).await?;
+        share.letters = Some(empty);
+    }
     let destination = core.catalog(|catalog| {
         LetterDestination::of(catalog, name, source, share.pending_letters())
     })??;
+    let guard = author.map(|author| author.guard(core)).transpose()?;
+    if let Some(guard) = &guard {
+        let is_audited = !leader.memory.lock().is_letter_mistake;
+        guard.check_author(Operation::Read, &source_topic, is_audited)?;
+        guard.check_author(Operation::Write, name, is_audited)?;
+        core.check_tenant_has_room(destination.at.topic)?;
+        guard.check_author_quota()?;
+    }
     core.consensus.check_room_on(destination.voters.clone()).map_err(|full| storage_full(&full))?;
     let writer = LetterWriter {
         core,
@@ -179,31 +225,71 @@ async fn write_batch(core: &Arc<BrokerCore>, leader: &Arc<ShareLeader>) -> Resul
         max_bytes: destination.max_bytes,
         time_ms: core.env.clock.now_ms(),
     };
-    let (batch, letters) = match share
-        .pending_letters()
-        .filter(|batch| batch.destination == destination.at)
-        .cloned()
-    {
-        Some(mut batch) => {
-            if mutants::planted!("parcel-changes-on-retry") {
-                batch.producer_id = core.new_producer_id(Instant::now() + PROPOSAL_TIME).await?;
-            }
-            let dead = records_at(&share, batch.offsets.iter().copied());
-            (batch, writer.all_letters(&dead).await?)
+    Box::pin(send(core, leader, &share, &writer, &destination, guard.as_deref())).await
+}
+
+/// Returns whether a batch is stored in a topic that still exists. If not, it never will be.
+async fn is_stored_or_fence(core: &BrokerCore, batch: &LetterBatch) -> Result<bool, Failure> {
+    let shard = core.catalog(|catalog| {
+        let topic = catalog.topic(batch.destination.topic);
+        topic
+            .filter(|topic| topic.phase != TopicPhase::Deleting)?
+            .shard_of(batch.destination.partition)
+    })?;
+    let Some(shard) = shard else { return Ok(false) };
+    let entry = ShareEntry::FenceLetters { time_ms: core.env.clock.now_ms(), batch: batch.clone() };
+    let deadline = Instant::now() + PROPOSAL_TIME;
+    let done = core.consensus.propose_anywhere(shard, Command::Share(entry), deadline).await;
+    match done.map_err(|error| unproposed(&error))?.reply {
+        Reply::Done => Ok(false),
+        Reply::Refused(Refusal::DuplicateSequence) => Ok(!mutants::planted!("stored-letter-moves")),
+        Reply::Refused(refusal) => Err(refused(&refusal)),
+        _ => Err(unexpected()),
+    }
+}
+
+async fn send(
+    core: &Arc<BrokerCore>,
+    leader: &Arc<ShareLeader>,
+    share: &SharePartition,
+    writer: &LetterWriter<'_>,
+    destination: &LetterDestination,
+    author: Option<&Guard>,
+) -> Result<(), Failure> {
+    let pending = share.pending_letters().filter(|batch| batch.destination == destination.at);
+    let (batch, letters) = match pending {
+        Some(batch) => {
+            let dead = records_at(share, batch.offsets.iter().copied());
+            (batch.clone(), writer.all_letters(&dead).await?)
         }
         None => {
-            let dead = records_at(&share, share.dead().take(LETTERS_PER_BATCH));
+            let dead = records_at(share, share.dead().take(LETTERS_PER_BATCH));
             let letters = writer.first_letters(&dead).await?;
-            let batch = next_batch(core, &share, destination.at, &letters).await?;
-            store(ShareChange::Letters(batch.clone())).await?;
-            (batch, letters)
+            (next_batch(core, share, destination.at, &letters).await?, letters)
         }
     };
-    if mutants::planted!("finished-before-letter") {
-        finish(&batch.offsets).await?;
+    let encoded = encode(core, &batch, letters).await?;
+    if pending.is_none() {
+        // A batch that is sure to be refused would cost four entries at each try.
+        if encoded.len() > destination.max_bytes {
+            return Err(too_large());
+        }
+        store(core, leader, share, ShareChange::Letters(batch.clone())).await?;
     }
-    append(core, &destination, &batch, letters).await?;
-    finish(&batch.offsets).await
+    if mutants::planted!("finished-before-letter") {
+        store(core, leader, share, finishing(&batch.offsets)).await?;
+    }
+    if let Some(author) = author {
+        let copied = writer.copies_records.then_some(leader.key.at.topic);
+        author.count_letters(copied, destination.at.topic, encoded.len());
+    }
+    append(core, destination, encoded).await?;
+    store(core, leader, share, finishing(&batch.offsets)).await
+}
+
+fn too_large() -> Failure {
+    let why = "they are too large: raise max.message.bytes of the topic for dead letters";
+    failure(FailureCode::BatchTooLarge, why)
 }
 
 async fn next_batch(
@@ -222,12 +308,11 @@ async fn next_batch(
     Ok(LetterBatch { offsets, destination, producer_id, producer_epoch })
 }
 
-async fn append(
+async fn encode(
     core: &BrokerCore,
-    destination: &LetterDestination,
     fixed: &LetterBatch,
     letters: Vec<PlainRecord>,
-) -> Result<(), Failure> {
+) -> Result<Bytes, Failure> {
     let producer =
         ProducerStamp { id: fixed.producer_id, epoch: fixed.producer_epoch, base_sequence: 0 };
     let batch = core
@@ -235,7 +320,14 @@ async fn append(
         .compute
         .run(move || batch::encode(&letters, Compression::None, Some(producer)))
         .await;
-    let batch = batch.map_err(|error| failure(FailureCode::Internal, error.to_string()))?;
+    batch.map_err(|error| failure(FailureCode::Internal, error.to_string()))
+}
+
+async fn append(
+    core: &BrokerCore,
+    destination: &LetterDestination,
+    batch: Bytes,
+) -> Result<(), Failure> {
     let append_time_ms = core.env.clock.now_ms();
     let item = ProduceItem {
         at: destination.at,
@@ -252,11 +344,8 @@ async fn append(
     let Reply::Produced(mut verdicts) = done.map_err(|error| unproposed(&error))?.reply else {
         return Err(unexpected());
     };
-    verdicts.pop().ok_or_else(unexpected)?.map(drop).map_err(|refusal| {
-        let mut failure = refused(&refusal);
-        if failure.code == FailureCode::BatchTooLarge {
-            failure.message.push_str(": raise max.message.bytes of the topic for dead letters");
-        }
-        failure
+    verdicts.pop().ok_or_else(unexpected)?.map(drop).map_err(|refusal| match refusal {
+        Refusal::BatchTooLarge { .. } => too_large(),
+        other => refused(&other),
     })
 }

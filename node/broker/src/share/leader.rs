@@ -107,6 +107,8 @@ pub(super) struct LeaderMemory {
     pub(super) reported: Option<(Instant, i64)>,
     /// Since when dead letters have failed, and why.
     pub(super) letter_problem: Option<(Instant, String)>,
+    /// Whether that is a team's mistake, and no fault of the cluster.
+    pub(super) is_letter_mistake: bool,
 }
 
 impl Drop for ShareLeader {

@@ -134,6 +134,7 @@ impl LetterWriter<'_> {
     ) -> PlainRecord {
         let cause = match dead.given_up {
             Some(GiveUpCause::Rejected) => "Offset rejected by client.",
+            Some(GiveUpCause::Operator) => "Offset given up by an operator.",
             _ => "Offset delivery count exceeded the threshold.",
         };
         let key = &self.leader.key;

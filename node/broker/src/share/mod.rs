@@ -19,6 +19,7 @@
 //! | `reports` | what a partition's leader asks of the group |
 //! | `start_offsets`, `coordination` | what the coordinator asks of the leaders; its calls |
 //! | `letter_topic`, `letter_content`, `dead_letters`, `redrive` | records that are given up |
+//! | `letter_author`, `letter_forgery`, `letter_hold` | who may write letters; their originals |
 //! | `background` | timers, counts and problems |
 
 mod abandoned;
@@ -35,7 +36,10 @@ mod delay;
 mod fetch;
 mod isolation;
 mod leader;
+mod letter_author;
 mod letter_content;
+mod letter_forgery;
+mod letter_hold;
 mod letter_topic;
 mod locks;
 mod member_calls;
@@ -50,9 +54,10 @@ mod settings;
 mod settlements;
 pub(crate) mod start_offsets;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 pub use waymark_node_consensus::ShareCounts;
@@ -70,11 +75,15 @@ pub use self::calls::{
 };
 pub use self::config_keys::{DEAD_LETTER_TOPIC, GROUP_KEYS, GroupKey};
 use self::leader::{ShareLeader, ShareLeaders};
+pub(crate) use self::letter_author::{LetterAuthor, missing_authors_note};
+pub(crate) use self::letter_forgery::without_forged_letters;
+pub(crate) use self::letter_hold::{LETTER_HOLD_MS, first_uncopied};
 pub(crate) use self::member_calls::{announce, expulsions};
 pub use self::offset_reset::ShareOffsetReset;
 use self::pauses::DeliveryPauses;
 pub use self::settings::GroupSettings;
 use self::settlements::SettlementQueues;
+use crate::access::AccessControl;
 use crate::refusal::failure;
 use crate::{Broker, BrokerCore};
 
@@ -89,6 +98,8 @@ pub(crate) struct ShareWork {
     pauses: DeliveryPauses,
     /// Notified when a record has been given up.
     letters_due: Notify,
+    /// Decides for the authors of letters. It owns the broker.
+    access: Mutex<Weak<AccessControl>>,
 }
 
 /// The share groups, without any check of rights.
@@ -98,6 +109,11 @@ pub struct ShareGroups(pub(crate) Broker);
 impl ShareGroups {
     fn core(&self) -> &Arc<BrokerCore> {
         &self.0.core
+    }
+
+    /// Letters that have an author wait until this is called.
+    pub(crate) fn check_authors_with(&self, access: &Arc<AccessControl>) {
+        *self.core().shares.access.lock() = Arc::downgrade(access);
     }
 
     fn check_feature(&self, feature: Feature) -> Result<(), Failure> {

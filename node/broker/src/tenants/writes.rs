@@ -1,5 +1,5 @@
 //! Decides which batches a full tenant may still write, and finds out whether a refused batch is
-//! the retry of a stored one. Markers and dead letters are entries of their own, and always pass.
+//! the retry of a stored one. Markers are entries of their own, and always pass.
 
 use bytes::{Bytes, BytesMut};
 use waymark_node_base::mutants;
@@ -132,6 +132,12 @@ impl BrokerCore {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Checks that the limits of a topic's tenant let any batch be stored.
+    pub(crate) fn check_tenant_has_room(&self, topic: TopicId) -> Result<(), Failure> {
+        // No exception covers bytes that are no batch.
+        self.check_stored_bytes(topic, [&Bytes::new()])
     }
 
     /// Like [`Self::check_stored_bytes`], but turns a batch that may be a retry into its probe.

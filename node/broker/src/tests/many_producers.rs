@@ -35,7 +35,9 @@ async fn full_shard() -> BrokerFixture {
 async fn after(fixture: &BrokerFixture, minutes: i64) -> (usize, String) {
     fixture.clock.set(NOON + minutes * MINUTE_MS);
     sleep(Duration::from_secs(5)).await;
-    let issues = fixture.consensus.health_issues().into_iter().map(|issue| issue.what);
+    assert!(fixture.consensus.health_issues().is_empty());
+    let notes = fixture.consensus.notes().into_iter();
+    let issues = notes.filter(|note| note.subject.contains("producers")).map(|note| note.message);
     (fixture.shard().read(|state| state.active_producers()), issues.collect())
 }
 

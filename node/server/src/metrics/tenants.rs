@@ -23,6 +23,11 @@ static UNMEASURED: Family = gauge(
     "Partitions under such a prefix whose bytes do not count, because no leader has reported them.",
 );
 
+static MISTAKES: Family = gauge(
+    "team_mistakes",
+    "Mistakes of teams in what this node leads, by cause. Health has them as notes.",
+);
+
 /// A gauge of a tenant and its accessor.
 type OfTenant = (&'static Family, fn(&TenantUse) -> Option<u64>);
 
@@ -34,7 +39,14 @@ const OF_TENANTS: [OfTenant; 5] = [
     (&UNMEASURED, |tenant| Some(tenant.unmeasured_partitions)),
 ];
 
+fn write_mistakes(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
+    let mut series = page.family(&MISTAKES)?;
+    let mut mistakes = scrape.sources.broker.team_mistakes().into_iter();
+    mistakes.try_for_each(|(cause, count)| series.gauge(&[("cause", cause)], count))
+}
+
 pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
+    write_mistakes(scrape, page)?;
     let tenants = scrape.sources.broker.tenant_uses();
     for (family, of) in OF_TENANTS {
         let mut series = page.family(family)?;

@@ -33,6 +33,7 @@ use waymark_proto::stored::{AuditedEntry, StoredCommand};
 
 use self::catalog_commands::{alter, create, delete};
 use self::shard_commands::ProduceKind;
+use self::shard_commands::commit_offsets;
 use self::values::{compacted_settings, plain_settings, settings_with_role, tiered_settings};
 use super::command::{CatalogCommand, Command};
 use super::feature::{Features, InactiveFeature, UnknownFeature};
@@ -147,7 +148,6 @@ fn unknown_kind(payload: &[u8]) -> DecodeError {
 
 /// Has no wildcard arm, so that a new kind does not compile without its decoder.
 fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
-    use shard_commands::commit_offsets;
     match kind {
         Kind::Produce(it) => shard_commands::produce(it, ProduceKind::Original),
         Kind::ProduceResuming(it) => shard_commands::produce(it, ProduceKind::Resuming),
@@ -183,6 +183,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::OpenShares(entry) => share::open(entry).map(Command::Share),
         Kind::SettleShares(entry) => share::settle(entry).map(Command::Share),
         Kind::ReportShares(entry) => share::report(entry).map(Command::Share),
+        Kind::FenceLetters(entry) => share::fence_letters(entry).map(Command::Share),
         Kind::ShareTopicSizes(entry) => share::topic_sizes(entry).map(Command::Share),
         Kind::Coordinator(it) => transactions::coordinator(it),
         Kind::ExpireTransactionalIds(it) => Ok(transactions::expire_ids(it)),

@@ -54,6 +54,10 @@ pub(super) fn to_stored(entry: &ShareEntry) -> Kind {
             let items = items.iter().map(item).collect();
             Kind::ReportShares(stored::ReportSharesEntry { time_ms: *time_ms, items })
         }
+        ShareEntry::FenceLetters { time_ms, batch } => {
+            let batch = Some(stored_letters(batch));
+            Kind::FenceLetters(stored::FenceLettersEntry { time_ms: *time_ms, batch })
+        }
         ShareEntry::TopicSizes { group, sizes } => {
             let topics = sizes.iter().map(|(id, size)| stored::stored_share_group::Topic {
                 topic_id: topic_bytes(*id),
@@ -96,6 +100,11 @@ pub(super) fn topic_sizes(entry: stored::ShareTopicSizesEntry) -> Result<ShareEn
     let sizes = entry.topics.iter().map(|size| Ok((topic(&size.topic_id)?, size.partitions)));
     let sizes = sizes.collect::<Result<_, DecodeError>>()?;
     Ok(ShareEntry::TopicSizes { group: entry.group_id, sizes })
+}
+
+pub(super) fn fence_letters(entry: stored::FenceLettersEntry) -> Result<ShareEntry, DecodeError> {
+    let batch = letters(entry.batch.ok_or(DecodeError::Missing("batch of letters"))?)?;
+    Ok(ShareEntry::FenceLetters { time_ms: entry.time_ms, batch })
 }
 
 pub(super) fn stored_alter_group(group: &str, ops: &[(String, Option<String>)]) -> Kind {

@@ -48,6 +48,14 @@ pub enum ShareEntry {
         /// The number of partitions of each topic before the reset.
         sizes: BTreeMap<TopicId, i32>,
     },
+    /// Makes sure that a batch of dead letters is never stored, or is refused with
+    /// `DuplicateSequence` because it was. For the shard of its destination.
+    FenceLetters {
+        /// The proposer's clock, Unix ms.
+        time_ms: i64,
+        /// The batch.
+        batch: LetterBatch,
+    },
 }
 
 /// Drops or opens a share partition. It may come late, and more than once.

@@ -4,9 +4,11 @@
 //! | file | owns |
 //! |---|---|
 //! | `command` | the entries |
+//! | `letter_fence` | the end of an attempt to store dead letters |
 //! | `partition` | the finished and unfinished records of one group and partition |
 
 mod command;
+mod letter_fence;
 mod partition;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,6 +111,9 @@ impl ShardState {
                     false => self.groups.report_share(item, time_ms),
                 };
                 Reply::ShareStarts(items.iter().map(report).collect())
+            }
+            ShareEntry::FenceLetters { time_ms, batch } => {
+                self.fence_letters(&batch, time_ms).map_or_else(Reply::Refused, |()| Reply::Done)
             }
             ShareEntry::TopicSizes { group, sizes } => {
                 self.groups.note_topic_sizes(&group, &sizes);

@@ -190,8 +190,8 @@ impl SharePartition {
         Ok(())
     }
 
-    /// A pending batch may already be stored, so it gives way only if its topic was deleted, which
-    /// the leader says by naming another.
+    /// A pending batch may already be stored, so it gives way only if it was fenced or its topic
+    /// was deleted, which the leader says by naming another topic.
     fn fix_letters(&mut self, batch: LetterBatch) -> Result<(), Refusal> {
         let has_same_topic = |old: &LetterBatch| old.destination.topic == batch.destination.topic;
         let would_fence = |old: &LetterBatch| {

@@ -89,6 +89,10 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         vec(opening, 0..12).prop_map(ShareEntry::Open),
         vec(settlement(), 0..12).prop_map(ShareEntry::Settle),
         vec(report, 0..12).prop_map(|items| ShareEntry::Report { time_ms: 5, items }),
+        (partition(), 0..2_i64, 0..2_i16).prop_map(|(destination, producer_id, producer_epoch)| {
+            let batch = LetterBatch { offsets: vec![], destination, producer_id, producer_epoch };
+            ShareEntry::FenceLetters { time_ms: 5, batch }
+        }),
         (key(), 0..4_i32).prop_map(|(key, size)| ShareEntry::TopicSizes {
             group: key.group.to_string(),
             sizes: [(key.at.topic, size)].into()

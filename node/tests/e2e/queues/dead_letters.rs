@@ -28,7 +28,7 @@ async fn letters_wait_for_a_missing_topic_and_health_explain_and_the_metrics_say
     produce(&cluster, 100..105);
 
     wait_for(&cluster, "cluster health", "workers").await;
-    expect(&cluster, "cluster health", 4, "topic create failed");
+    expect(&cluster, "cluster health --wait 60s", 0, "topic create failed");
     wait_for(&cluster, "group describe workers", "locked 0  waiting 0  dead 100").await;
     expect(&cluster, "group describe workers", 0, "dead letters have to wait");
     expect(&cluster, "group explain workers", 0, "100 dead letters cannot be written");

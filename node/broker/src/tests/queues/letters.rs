@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use tokio::time::sleep;
 use waymark_node_config::BrokerSection;
-use waymark_proto::batch::{PlainRecord, decode};
-use waymark_proto::dead_letter::{DELIVERY_COUNT, MESSAGE, OFFSET};
+use waymark_proto::batch::{Compression, PlainRecord, decode, encode};
+use waymark_proto::dead_letter::{COPIED_TOPIC_ID, DELIVERY_COUNT, MESSAGE, OFFSET, TOPIC_ID};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
 use super::{GROUP, QueueNode, SECOND, deadline};
 use crate::admin::{NamedTopic, NewTopic, OffsetAdmin as _, TopicAdmin as _};
-use crate::logs::ReadAt;
+use crate::logs::{Append, ReadAt};
 use crate::share::AcknowledgeKind::{Accept, Reject};
 use crate::share::RedriveVerdict::{Gone, Later, Reopened, Unfinished};
 use crate::tests::fixture::{
@@ -26,48 +26,62 @@ fn header<'a>(letter: &'a PlainRecord, name: &str) -> &'a str {
 }
 
 impl QueueNode {
-    /// Creates the topic for dead letters, whose batches have at most so many bytes.
-    async fn want_letters(&self, max_bytes: &str) {
+    /// Creates a topic for dead letters, whose batches have at most so many bytes.
+    pub(super) async fn create_for_letters(&self, name: &str, max_bytes: &str) -> TopicPartition {
         let configs =
             [("errors.deadletterqueue.group.enable", "true"), ("max.message.bytes", max_bytes)];
         let configs = configs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         let topic = NewTopic {
-            name: "failed".to_owned(),
+            name: name.to_owned(),
             id: None,
             partitions: Some(1),
             replication: Some(1),
             configs,
         };
         self.0.broker.create_topic(topic, change()).await.unwrap();
+        let named = NamedTopic { name: Some(name.to_owned()), id: None };
+        let topic = self.0.broker.topic(&named).await.unwrap().id;
+        TopicPartition { topic, partition: PartitionId(0) }
+    }
+
+    /// Sets letters with copies up as 0.4.0 did, without an author.
+    pub(super) async fn want_letters(&self, max_bytes: &str) -> TopicPartition {
+        let failed = self.create_for_letters("failed", max_bytes).await;
         let settings = [
             "errors.deadletterqueue.topic.name=failed",
             "errors.deadletterqueue.copy.record.enable=true",
         ];
         self.set(&settings).await.unwrap();
+        failed
     }
 
-    async fn reject_all(&self) {
+    pub(super) async fn reject_all(&self) {
         for (offsets, _) in self.fetch("a", 1_000).await {
             self.acknowledge("a", offsets, Reject).await.unwrap();
         }
     }
 
-    async fn letters(&self) -> Vec<PlainRecord> {
+    pub(super) async fn letters(&self) -> Vec<PlainRecord> {
         sleep(3 * SECOND).await;
         let topic = self.0.broker.topic(&letter_topic()).await.unwrap().id;
         let at = TopicPartition { topic, partition: PartitionId(0) };
         decode(self.0.read(ReadAt { at, ..from(0, 0) }).await.unwrap().bytes.join()).unwrap()
     }
 
-    async fn health(&self) -> String {
+    /// Returns the notes on letters that wait. None of them may fail health.
+    pub(super) async fn health(&self) -> String {
         sleep(6 * SECOND).await;
         let problems = Box::pin(self.0.broker.core.problems()).await.unwrap();
-        problems.into_iter().map(|problem| problem.message).collect()
+        assert!(problems.is_empty(), "{problems:?}");
+        let notes = self.0.broker.core.notes().into_iter().map(|note| note.message);
+        let waits: Vec<String> = notes.filter(|note| note.contains("letters wait")).collect();
+        assert_eq!(self.0.broker.team_mistakes()["dead_letters"], waits.len() as u64);
+        waits.concat()
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_tenant_still_gets_its_letters() {
+async fn a_full_tenant_still_gets_letters_that_have_no_author() {
     let node = QueueNode::start(&[]).await;
     node.want_letters("1000").await;
     node.0.limit_bytes("failed", 1).await;
@@ -164,4 +178,43 @@ async fn a_retention_hold_covers_a_redriven_record_at_once() {
     node.acknowledge("a", 0..1, Accept).await.unwrap();
     sleep(11 * SECOND).await;
     assert_eq!(node.lag().await.log_start, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retention_hold_covers_a_dead_record() {
+    let settings = BrokerSection { retention_interval: MOMENT, ..settings() };
+    let configs = [("retention.hold.groups", GROUP), ("retention.ms", "1000")];
+    let node = QueueNode::on(BrokerFixture::with(limits_with(settings), &configs).await, &[]).await;
+    node.want_letters("100").await;
+    node.produce("a").await;
+    node.reject_all().await;
+    node.0.clock.set(NOON + 60_000);
+    sleep(11 * SECOND).await;
+    assert_eq!(node.lag().await.log_start, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clients_copy_of_a_letter_is_taken_everywhere_and_is_no_letter() {
+    let node = QueueNode::start(&[]).await;
+    let failed = node.want_letters("10000").await;
+    node.produce("a").await;
+    node.reject_all().await;
+    let mut letter = node.letters().await.remove(0);
+    letter.headers.extend_from_within(..);
+    let copy = |codec| to(1, encode(&[letter.clone(), letter.clone()], codec, None).unwrap());
+    for codec in [Compression::None, Compression::Lz4, Compression::Gzip] {
+        node.0.append(Append { at: failed, ..copy(codec) }).await.unwrap();
+    }
+    let stored = node.letters().await;
+    assert_eq!(stored.len(), 7);
+    for forged in &stored[1..] {
+        assert!(forged.headers.iter().all(|(key, _)| key != TOPIC_ID));
+        assert_eq!(header(forged, COPIED_TOPIC_ID), header(&letter, TOPIC_ID));
+        assert_eq!(forged.value, letter.value);
+    }
+    assert_eq!(node.0.broker.core.pending.load(std::sync::atomic::Ordering::Relaxed), 0);
+
+    node.0.append(copy(Compression::None)).await.unwrap();
+    let jobs = decode(node.0.read(from(1, 0)).await.unwrap().bytes.join()).unwrap();
+    assert_eq!(jobs[0].headers, letter.headers);
 }

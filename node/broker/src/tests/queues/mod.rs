@@ -6,6 +6,8 @@ mod cold_partitions;
 mod counts;
 mod delays;
 mod deliveries;
+mod letter_authors;
+mod letter_moves;
 mod letters;
 
 use std::ops::Range;
@@ -104,7 +106,7 @@ impl QueueNode {
         let pairs = settings.iter().filter_map(|setting| setting.split_once('='));
         let ops = pairs.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).collect();
         let altered = GroupConfigChange { group: GROUP.to_owned(), ops, replaces_all: false };
-        self.shares().alter_configs(altered.checked()?, change()).await.map(drop)
+        self.shares().alter_configs(altered.checked()?, None, change()).await.map(drop)
     }
 
     /// Appends one batch with a record for each letter, which is its key; `-` is no key.

@@ -1,0 +1,97 @@
+//! The principal in whose name a group's dead letters are written. It is stored among the group's
+//! settings, under a key that no client can name, so one entry changes both, and a backup has both.
+
+use std::sync::Arc;
+
+use waymark_node_state::{Catalog, Feature};
+use waymark_proto::failure::Failure;
+use waymark_proto::suggested_command::SuggestedCommand;
+
+use super::config_keys::DEAD_LETTER_TOPIC;
+use crate::BrokerCore;
+use crate::access::{Caller, Guard, Login};
+use crate::admin::Problem;
+use crate::refusal::no_leader;
+
+pub(super) const AUTHOR_KEY: &str = "errors.deadletterqueue.author";
+const COPY_KEY: &str = "errors.deadletterqueue.copy.record.enable";
+/// What quotas and the audit topic see as the client of letters.
+const CLIENT_ID: &str = "dead-letters";
+const WITH_PASSWORD: &str = "password";
+
+/// Who has set a group's dead letters up.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LetterAuthor {
+    /// It keeps the roles of its token, which no node can ask for later.
+    pub(crate) login: Login,
+    /// The catalog had this user, whose deletion therefore stops the letters.
+    pub(crate) had_password: bool,
+}
+
+impl LetterAuthor {
+    pub(super) fn of(catalog: &Catalog, group: &str) -> Option<Self> {
+        let mut lines = catalog.group_configs().get(group)?.get(AUTHOR_KEY)?.split('\n');
+        let login = Login::vouched_for(lines.next()?);
+        let had_password = lines.next() == Some(WITH_PASSWORD);
+        Some(Self { login: login.with_roles(lines.map(str::to_owned).collect()), had_password })
+    }
+
+    /// Neither a principal nor a role can hold a line feed.
+    fn stored(&self) -> String {
+        let kind = if self.had_password { WITH_PASSWORD } else { "" };
+        let mut lines: Vec<&str> = vec![&**self.login.principal(), kind];
+        lines.extend(self.login.roles().iter().map(String::as_str));
+        lines.join("\n")
+    }
+
+    /// Adds to a change of settings what it does to their author. Whoever names the topic, or turns
+    /// copies on, decides where records go, and must not borrow the rights of an earlier author.
+    pub(super) fn sign(&self, ops: &mut Vec<(String, Option<String>)>, has_topic: bool) {
+        let last = |name: &str| {
+            let op = ops.iter().rfind(|(key, _)| key == name);
+            op.map(|(_, value)| value.clone().unwrap_or_default())
+        };
+        let copies = last(COPY_KEY).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        if last(DEAD_LETTER_TOPIC).is_some() || (copies && has_topic) {
+            ops.push((AUTHOR_KEY.to_owned(), has_topic.then(|| self.stored())));
+        }
+    }
+
+    /// Returns the author's guard, unless the user was deleted.
+    pub(super) fn guard(&self, core: &BrokerCore) -> Result<Arc<Guard>, Failure> {
+        let access = core.shares.access.lock().upgrade();
+        let access = access.ok_or_else(|| no_leader("this node is starting or stopping"))?;
+        let client_id = CLIENT_ID.to_owned();
+        let guard =
+            access.guard(Caller { login: self.login.clone(), client_id, ..Caller::default() });
+        if self.had_password {
+            guard.check_author_exists()?;
+        }
+        Ok(guard)
+    }
+}
+
+/// Returns one note for all groups whose letters were set up before they had authors.
+pub(crate) fn missing_authors_note(core: &BrokerCore) -> Option<Problem> {
+    if !core.is_active(Feature::LetterAuthors) {
+        return None;
+    }
+    let note = core.catalog(|catalog| {
+        let mut groups = catalog.group_configs().iter().filter_map(|(group, configs)| {
+            let topic = configs.get(DEAD_LETTER_TOPIC).filter(|topic| !topic.is_empty())?;
+            (!configs.contains_key(AUTHOR_KEY)).then_some((group, topic))
+        });
+        let (group, topic) = groups.next()?;
+        let subject = match groups.count() {
+            0 => format!("group {group}"),
+            others => format!("group {group} and {others} more"),
+        };
+        let setting = format!("{DEAD_LETTER_TOPIC}={topic}");
+        let command = SuggestedCommand::new("group alter").operand(group).option("set", &setting);
+        let what = "the dead letters have no author, so no right, limit or quota applies to them";
+        let remedy =
+            format!("Let a principal that may read the jobs and write the letters run `{command}`");
+        Some(Problem::with_remedy(subject, what, remedy))
+    });
+    note.ok()?
+}
