@@ -17,7 +17,7 @@ use super::node_clients;
 use super::refusal::too_large;
 use super::status::whole_call;
 
-/// With all steps of a day, so many subjects take 3 MB.
+/// With all steps of a day, so many subjects take under 4 MB.
 const MOST_SUBJECTS: usize = 256;
 
 impl Api {
@@ -57,24 +57,66 @@ fn query(request: &v1::GetMetricHistoryRequest) -> Result<MetricQuery, Failure> 
     })
 }
 
-fn response(history: NodeHistory) -> v1::GetMetricHistoryResponse {
-    let series = |(subject, metric, values)| {
-        let mut series = v1::MetricSeries { values, ..Default::default() };
-        match subject {
-            MetricSubject::Totals => {}
-            MetricSubject::Topic(name) => series.topic = name,
-            MetricSubject::Group(name) => series.group_id = name,
+type OutcomesByGroup = BTreeMap<String, v1::OutcomeSeries>;
+
+fn outcomes_of<'a>(all: &'a mut OutcomesByGroup, group: &str) -> &'a mut v1::OutcomeSeries {
+    let empty = || v1::OutcomeSeries { group_id: group.to_owned(), ..Default::default() };
+    all.entry(group.to_owned()).or_insert_with(empty)
+}
+
+/// Takes each step from the node that was the group's coordinator then.
+fn merged_outcomes<'a>(
+    shares: impl Iterator<Item = &'a v1::OutcomeSeries>,
+) -> Vec<v1::OutcomeSeries> {
+    let mut all = OutcomesByGroup::new();
+    for share in shares {
+        let whole = outcomes_of(&mut all, &share.group_id);
+        for (known, values) in [
+            (&mut whole.accepted, &share.accepted),
+            (&mut whole.retried, &share.retried),
+            (&mut whole.given_up, &share.given_up),
+        ] {
+            known.resize(values.len(), f32::NAN);
+            known
+                .iter_mut()
+                .zip(values)
+                .for_each(|(known, value)| *known = f32::max(*known, *value));
         }
-        series.set_metric(match metric {
-            Metric::ProducedBytes => v1::Metric::ProducedBytes,
-            Metric::ProducedRecords => v1::Metric::ProducedRecords,
-            Metric::ConsumedBytes => v1::Metric::ConsumedBytes,
-            Metric::ConsumedRecords => v1::Metric::ConsumedRecords,
-            Metric::LagRecords => v1::Metric::LagRecords,
-            Metric::LagSeconds => v1::Metric::LagSeconds,
-        });
-        series
-    };
+    }
+    all.into_values().collect()
+}
+
+fn response(history: NodeHistory) -> v1::GetMetricHistoryResponse {
+    let mut series = Vec::new();
+    // These travel apart, because nodes of 0.4.0 match the other series by their positions.
+    let mut outcomes = OutcomesByGroup::new();
+    for (subject, metric, values) in history.series {
+        let (topic, group_id) = match subject {
+            MetricSubject::Totals => (String::new(), String::new()),
+            MetricSubject::Topic(name) => (name, String::new()),
+            MetricSubject::Group(name) => (String::new(), name),
+        };
+        let mut add = |metric: v1::Metric, values: Vec<f32>| {
+            series.push(v1::MetricSeries {
+                topic: topic.clone(),
+                group_id: group_id.clone(),
+                metric: metric.into(),
+                values,
+                partial: Vec::new(),
+            });
+        };
+        match metric {
+            Metric::ProducedBytes => add(v1::Metric::ProducedBytes, values),
+            Metric::ProducedRecords => add(v1::Metric::ProducedRecords, values),
+            Metric::ConsumedBytes => add(v1::Metric::ConsumedBytes, values),
+            Metric::ConsumedRecords => add(v1::Metric::ConsumedRecords, values),
+            Metric::LagRecords => add(v1::Metric::LagRecords, values),
+            Metric::LagSeconds => add(v1::Metric::LagSeconds, values),
+            Metric::AcceptedJobs => outcomes_of(&mut outcomes, &group_id).accepted = values,
+            Metric::RetriedJobs => outcomes_of(&mut outcomes, &group_id).retried = values,
+            Metric::GivenUpJobs => outcomes_of(&mut outcomes, &group_id).given_up = values,
+        }
+    }
     let rates = |(topic, rates): (String, [f32; 4])| {
         let [produced_bytes, produced_records, consumed_bytes, consumed_records] = rates;
         v1::TopicRates { topic, produced_bytes, produced_records, consumed_bytes, consumed_records }
@@ -82,7 +124,8 @@ fn response(history: NodeHistory) -> v1::GetMetricHistoryResponse {
     v1::GetMetricHistoryResponse {
         start_ms: history.start_ms,
         step_ms: history.step_ms,
-        series: history.series.into_iter().map(series).collect(),
+        series,
+        outcomes: outcomes.into_values().collect(),
         topic_rates: history.topic_rates.into_iter().map(rates).collect(),
         ..Default::default()
     }
@@ -96,6 +139,9 @@ fn merged(
         let shares = others.iter().map(|(_, answer)| answer.as_ref()?.series.get(at));
         add_shares(series, &shares.collect::<Vec<_>>());
     }
+    let answers = others.iter().filter_map(|(_, answer)| answer.as_ref());
+    own.outcomes =
+        merged_outcomes(answers.flat_map(|answer| &answer.outcomes).chain(&own.outcomes));
     let mut rates: BTreeMap<String, v1::TopicRates> = BTreeMap::new();
     let mut all_rates = std::mem::take(&mut own.topic_rates);
     for (node, answer) in others {
@@ -132,6 +178,19 @@ fn add_shares(series: &mut v1::MetricSeries, shares: &[Option<&v1::MetricSeries>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn outcomes_come_from_each_former_coordinator_and_shift_no_other_series() {
+        let of_node = |rates: [f32; 3]| {
+            let group = (MetricSubject::Group("g".into()), Metric::GivenUpJobs, rates.into());
+            Some(response(NodeHistory { series: vec![group], ..Default::default() }))
+        };
+        let nan = f32::NAN;
+        assert!(of_node([nan; 3]).unwrap().series.is_empty());
+        let others = vec![(2, of_node([1.0, nan, nan])), (3, of_node([nan, 2.0, nan]))];
+        let whole = merged(response(NodeHistory::default()), others);
+        assert_eq!(format!("{:?}", whole.outcomes[0].given_up), "[1.0, 2.0, NaN]");
+    }
 
     #[test]
     fn a_sum_without_a_node_is_partial_and_what_no_node_knows_is_never_zero() {

@@ -21,6 +21,12 @@ pub enum Metric {
     LagRecords,
     /// The age of the oldest of them.
     LagSeconds,
+    /// Jobs that a share group accepts each second.
+    AcceptedJobs,
+    /// Jobs that fail each second, and come again.
+    RetriedJobs,
+    /// Jobs that it gives up each second.
+    GivenUpJobs,
 }
 
 /// Whose metrics are meant.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::series::Series;
 use crate::admin::Metric;
 
-/// The most topics, and the most groups. Together they take 11 MB.
+/// The most topics, groups, and outcomes of share groups. Together they take 16 MB.
 const MOST_SERIES: usize = 500;
 
 #[derive(Debug)]

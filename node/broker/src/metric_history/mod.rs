@@ -5,10 +5,12 @@
 //! |---|---|
 //! | `group_topics` | which topics the lag of a group includes |
 //! | `kept` | which topics and groups have a series |
+//! | `outcomes` | the rates at which a share group accepts, retries and gives up jobs |
 //! | `series` | the samples of one of them |
 
 mod group_topics;
 mod kept;
+mod outcomes;
 mod series;
 
 use std::collections::BTreeMap;
@@ -20,6 +22,7 @@ use waymark_proto::ids::TopicId;
 
 use self::group_topics::GroupTopics;
 use self::kept::KeptSubjects;
+use self::outcomes::{OUTCOMES, SampledOutcomes};
 use self::series::{COARSE, FINE, Resolution, Series};
 use crate::admin::Metric::{
     self, ConsumedBytes, ConsumedRecords, LagRecords, LagSeconds, ProducedBytes, ProducedRecords,
@@ -43,6 +46,7 @@ pub(crate) struct SampledMetrics {
     topics: KeptSubjects<TopicId, 4>,
     groups: KeptSubjects<String, 2>,
     group_topics: GroupTopics,
+    outcomes: SampledOutcomes,
     /// The counters of each topic at the last sample, and its rates then.
     newest: BTreeMap<TopicId, ([u64; 4], [f32; 4])>,
 }
@@ -104,10 +108,13 @@ impl BrokerCore {
             if sampled.groups.has_series(&group.group) && !lag[0].is_nan() {
                 let name_of = |topic| self.topic_name(topic).unwrap_or_else(|| topic.to_string());
                 sampled.group_topics.add(group, now_ms, name_of);
+                // Only here, because the same topics decide who may see the outcomes.
+                sampled.outcomes.add(group, now_ms);
             }
         });
-        let SampledMetrics { groups, group_topics, .. } = &mut *sampled;
+        let SampledMetrics { groups, group_topics, outcomes, .. } = &mut *sampled;
         groups.end_round(now_ms);
+        outcomes.end_round(|group| groups.has_series(group));
         group_topics.end_round(|group| groups.has_series(group));
         // A known lag is worth showing, but a zero would speak for all groups.
         let largest = if has_unknown && largest[0] == 0.0 { [f32::NAN; 2] } else { largest };
@@ -163,8 +170,13 @@ impl SampledMetrics {
 
     fn of_group(&mut self, group: &String, steps: StepRange) -> MetricValues {
         let kept = self.groups.request(group);
-        steps
-            .read(&LAGS, |step, at| kept.map_or(f32::NAN, |it| it.series.value(steps.of, step, at)))
+        let mut values = steps.read(&LAGS, |step, at| {
+            kept.map_or(f32::NAN, |it| it.series.value(steps.of, step, at))
+        });
+        if let Some(series) = self.outcomes.series(group) {
+            values.extend(steps.read(&OUTCOMES, |step, at| series.value(steps.of, step, at)));
+        }
+        values
     }
 }
 
