@@ -4,21 +4,27 @@ use serde::Serialize;
 
 use crate::admin::words::millis;
 use crate::admin::{GroupLag, OffsetChange, PartitionLag, TransactionDescription};
-use crate::{ShareCounts, ShareGroupLag};
+use crate::{JobOutcomes, ShareCounts, ShareGroupLag};
 
-/// The unfinished records of a share group.
+/// The unfinished records of a share group, and what became of the others.
 #[derive(Debug, Serialize)]
 pub(crate) struct UnfinishedRecords {
     pub(crate) locked: Option<i64>,
     pub(crate) waiting: Option<i64>,
     pub(crate) dead: Option<i64>,
+    pub(crate) accepted: Option<i64>,
+    pub(crate) retried: Option<i64>,
+    pub(crate) given_up: Option<i64>,
 }
 
-fn unfinished(counts: Option<ShareCounts>) -> UnfinishedRecords {
+fn unfinished(counts: Option<ShareCounts>, outcomes: Option<JobOutcomes>) -> UnfinishedRecords {
     UnfinishedRecords {
         locked: counts.map(|counts| counts.locked),
         waiting: counts.map(|counts| counts.waiting),
         dead: counts.map(|counts| counts.dead),
+        accepted: outcomes.map(|outcomes| outcomes.accepted),
+        retried: outcomes.map(|outcomes| outcomes.retried),
+        given_up: outcomes.map(|outcomes| outcomes.given_up),
     }
 }
 
@@ -129,14 +135,15 @@ pub fn lag_output(lag: &GroupLag, partitions: bool) -> LagOutput {
 #[must_use]
 pub fn share_row(share: &ShareGroupLag, lag: &PartitionLag) -> PartitionRow {
     let counts = lag.records.map(|_| share.counts.get(&lag.at).copied().unwrap_or_default());
-    PartitionRow { unfinished: Some(unfinished(counts)), ..row(lag) }
+    PartitionRow { unfinished: Some(unfinished(counts, share.outcomes_in(lag))), ..row(lag) }
 }
 
 /// Describes a share group's lag, with or without its partitions.
 #[must_use]
 pub fn share_lag_output(share: &ShareGroupLag, partitions: bool) -> LagOutput {
     let mut output = lag_output(&share.lag, false);
-    output.totals.unfinished = Some(unfinished((share.lag.unknown() == 0).then(|| share.total())));
+    output.totals.unfinished =
+        Some(unfinished((share.lag.unknown() == 0).then(|| share.total()), share.total_outcomes()));
     if partitions {
         output.partitions =
             share.lag.visible_partitions().map(|lag| share_row(share, lag)).collect();

@@ -96,11 +96,12 @@ pub use admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
     PoolLayout, ShardLayout, ShardLoss,
 };
-pub use admin::{Grant, Role};
 pub use admin::{
-    GroupSettings, GroupType, MissingOriginal, RedriveOptions, RedriveReport, ShareCounts,
-    ShareGroupLag,
+    CopyAction, DeadLetter, DeliveryStatus, DeliveryStatuses, FailedJob, FailedJobSelection,
+    FailedJobs, GroupSettings, GroupType, JobOutcomes, LetterCause, MissingOriginal, OutcomeRates,
+    RedriveOptions, RedriveReport, ShareCounts, ShareGroupLag,
 };
+pub use admin::{Grant, Role};
 pub use admin::{LimitChange, TenantUsage};
 pub use admin::{MirrorCalls, PartialFailure, ShardReader};
 pub use admin::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};

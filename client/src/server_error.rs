@@ -67,7 +67,7 @@ macro_rules! call_answers {
 }
 
 call_answers! {
-    ListRolesResponse
+    ListRolesResponse GiveUpResponse ExplainSharePartitionResponse
     RotatePasswordResponse ListOldPasswordsResponse ListRevokedCertificatesResponse
     AccessChanged ListUsersResponse ListAclsResponse TestAclsResponse ListQuotasResponse
     ListHistoryResponse DescribeMirrorsResponse ChangeMirrorResponse ImportBatchesResponse

@@ -37,6 +37,8 @@ pub struct MetricHistory {
     pub step_ms: i32,
     /// The totals, the topics and the groups, in the order of the selection.
     pub series: Vec<MetricSeries>,
+    /// The selected share groups that have samples, by name.
+    pub outcomes: BTreeMap<String, OutcomeRates>,
     /// The topics with traffic, by name.
     pub topic_rates: BTreeMap<String, TopicRates>,
     /// The nodes that did not answer.
@@ -55,6 +57,18 @@ pub struct MetricSeries {
     pub values: Vec<Option<f32>>,
     /// The positions of the values that lack the share of a node.
     pub partial: Vec<i32>,
+}
+
+/// The outcomes of a share group's jobs per second, the oldest first; `None` where unknown.
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
+pub struct OutcomeRates {
+    /// Accepted jobs.
+    pub accepted: Vec<Option<f32>>,
+    /// Failed deliveries after which the job came again.
+    pub retried: Vec<Option<f32>>,
+    /// Jobs that were given up.
+    pub given_up: Vec<Option<f32>>,
 }
 
 /// The throughput of a topic, per second.
@@ -91,17 +105,28 @@ impl Admin {
             start_ms: answer.start_ms,
             step_ms: answer.step_ms,
             series: answer.series.into_iter().map(series).collect(),
+            outcomes: answer.outcomes.into_iter().map(outcomes).collect(),
             topic_rates: answer.topic_rates.into_iter().map(rates).collect(),
             silent_nodes: answer.silent_nodes,
         })
     }
 }
 
+fn known(values: Vec<f32>) -> Vec<Option<f32>> {
+    values.into_iter().map(|value| (!value.is_nan()).then_some(value)).collect()
+}
+
+fn outcomes(series: wire::OutcomeSeries) -> (String, OutcomeRates) {
+    let [accepted, retried, given_up] =
+        [series.accepted, series.retried, series.given_up].map(known);
+    (series.group_id, OutcomeRates { accepted, retried, given_up })
+}
+
 fn series(it: wire::MetricSeries) -> MetricSeries {
     MetricSeries {
         metric: it.metric(),
         name: it.topic + &it.group_id,
-        values: it.values.into_iter().map(|value| (!value.is_nan()).then_some(value)).collect(),
+        values: known(it.values),
         partial: it.partial,
     }
 }

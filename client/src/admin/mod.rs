@@ -81,15 +81,16 @@ pub use groups::{
     OffsetResetResult, PartitionLag, ResetScope, ResetTo, Revocation,
 };
 pub use groups::{
-    GroupSettings, GroupType, MissingOriginal, RedriveOptions, RedriveReport, ShareCounts,
-    ShareGroupLag,
+    CopyAction, DeadLetter, DeliveryStatus, DeliveryStatuses, FailedJob, FailedJobSelection,
+    FailedJobs, GroupSettings, GroupType, JobOutcomes, LetterCause, MissingOriginal,
+    RedriveOptions, RedriveReport, ShareCounts, ShareGroupLag,
 };
 pub use layout::{
     ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase, PoolLayout,
     ShardLayout, ShardLoss,
 };
 pub use limits::{LimitChange, TenantUsage};
-pub use metrics::{Metric, MetricHistory, MetricSelection, MetricSeries, TopicRates};
+pub use metrics::{Metric, MetricHistory, MetricSelection, MetricSeries, OutcomeRates, TopicRates};
 pub use mirror_calls::MirrorCalls;
 pub use mirror_status::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
 pub use model::{

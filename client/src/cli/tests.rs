@@ -69,6 +69,9 @@ const COMMAND_LINES: &[&str] = &[
     "group remove-member g --member a --instance b --note why",
     "group remove-member g --all",
     "group watch",
+    "group failed g --from-topic t --limit 5 --skip 5",
+    "group redrive g --letter 0:7 --send-copies",
+    "group give-up g --topic t --partition 0 --offset 7 --dry-run",
     "group watch g --interval 1s -n 1",
     "cluster describe",
     "cluster health --wait 5s",
@@ -146,6 +149,9 @@ fn what_makes_no_sense_is_refused_with_the_code_for_wrong_arguments() {
         "group reset g --from-file f --restored t.jsonl",
         "group seek g --to 17",
         "group undo g",
+        "group redrive g --letter 7",
+        "group redrive g --send-copies --skip-gone",
+        "group give-up g --topic t --partition 0",
         "group describe",
         "group delete",
         "group remove-member g",
@@ -189,7 +195,7 @@ fn help_of_every_command_ends_with_the_exit_codes() {
     }
     let mut leaves = 0;
     walk(&mut CommandLine::command(), "", &mut leaves);
-    assert_eq!(leaves, 55);
+    assert_eq!(leaves, 57);
 }
 
 #[test]
@@ -209,7 +215,7 @@ fn the_list_of_commands_stays_as_it_is() {
             "produce ",
             "consume ",
             "offsets list|show|commit",
-            "group list|describe|members|lag|reset|undo|explain|history|delete|delete-offsets|seek|remove-member|watch|alter|redrive",
+            "group list|describe|members|lag|reset|undo|explain|history|delete|delete-offsets|seek|remove-member|watch|alter|redrive|failed|give-up",
             "cluster describe|health|verify|info|transfer|upgrade|history|bucket|drain|undrain|remove|replace|add|resize|replication|balance|moves|cancel|declare-lost",
             "bench throughput|latency|rate|read|commit|rebalance|failover|disk",
         ]

@@ -89,6 +89,10 @@ pub enum Cause {
     PartitionPaused,
     /// The topic of a share group's dead letters does not take them.
     DeadLettersWait,
+    /// A partition's leader has records of a share group, and delivers none now.
+    NothingDelivered,
+    /// A partition's leader has not said whether it delivers records.
+    DeliveryUnknown,
 }
 
 /// The severity of a finding. The most severe sorts first.
@@ -148,6 +152,8 @@ impl Cause {
             Self::UnreadableTopic => "unreadable_topic",
             Self::PartitionPaused => "partition_paused",
             Self::DeadLettersWait => "dead_letters_wait",
+            Self::NothingDelivered => "nothing_delivered",
+            Self::DeliveryUnknown => "delivery_unknown",
         }
     }
 

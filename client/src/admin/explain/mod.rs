@@ -6,11 +6,12 @@
 //! - `sentence` describes one event
 //! - `findings` draws conclusions from the rounds, `present` from members and lag
 //! - `transactions` names the transactions that hold the group up, `refusals` the refused clients
-//! - `shares` adds what is special to a share group
+//! - `shares` adds what is special to a share group, and `obstacles` why it gets no records
 //! - `text` renders the result, using `words` for durations, times and lists
 
 mod cause;
 mod findings;
+mod obstacles;
 mod present;
 mod refusals;
 mod rounds;

@@ -6,7 +6,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use super::present::ALL_OWNED;
 use super::words::{count, partitions};
 use super::{Cause, Explanation, Finding, Severity};
-use crate::{GroupSettings, ShareCounts, ShareGroupLag};
+use crate::{GroupSettings, JobOutcomes, ShareCounts, ShareGroupLag};
 
 const LOCK_LIMIT: &str = "share.partition.max.record.locks";
 
@@ -29,6 +29,10 @@ pub(super) fn advice(cause: Cause) -> Option<&'static str> {
         }
         Cause::DeadLettersWait => {
             "no letter is lost, but a partition pauses once its dead records fill share.partition.max.record.locks"
+        }
+        Cause::NothingDelivered => "delivery goes on once that obstacle is gone",
+        Cause::DeliveryUnknown => {
+            "a node of 0.4.0 cannot tell; for others, see: waymark cluster health"
         }
         _ => return None,
     })
@@ -109,6 +113,10 @@ impl Explanation {
             0 => format!("share group {state}; records: {}", counted(lag.total())),
             _ => format!("share group {state}"),
         };
+        if let Some(JobOutcomes { accepted, retried, given_up }) = lag.total_outcomes() {
+            self.summary +=
+                &format!("; so far {accepted} accepted, {retried} retried, {given_up} given up");
+        }
         let isolation = settings.and_then(|settings| settings.value("share.isolation.level"));
         if isolation == Some("read_uncommitted") {
             self.findings.retain(|finding| finding.cause != Cause::OpenTransaction);
@@ -117,6 +125,9 @@ impl Explanation {
         triggers.for_each(|trigger| omit_connection(trigger.cause, &mut trigger.text));
         for finding in &mut self.findings {
             omit_connection(finding.cause, &mut finding.text);
+            if finding.cause == Cause::RecordsLost {
+                finding.text = finding.text.replacen("retention", "retention or compaction", 1);
+            }
             if let Some(own) = advice(finding.cause) {
                 own.clone_into(&mut finding.advice);
             } else if matches!(finding.cause, Cause::OffsetsDeleted | Cause::OffsetsExpired) {

@@ -1,4 +1,4 @@
-//! Reads which original a dead letter stands for. Anybody may have written the record, so none of
+//! Reads what a dead letter says of its original. Anybody may have written the record, so none of
 //! its headers is trusted to be well formed.
 
 use std::str::FromStr;
@@ -7,37 +7,103 @@ use waymark_proto::dead_letter;
 use waymark_proto::ids::TopicId;
 use waymark_proto::names::check_topic_name;
 
-use crate::record::{ConsumerRecord, TopicPartition};
+use crate::record::{ConsumerRecord, Header, TopicPartition};
 
-/// A dead letter, and the position of its original.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct LetterOfGroup {
-    pub(super) letter_offset: i64,
-    pub(super) at: TopicPartition,
-    pub(super) topic_id: TopicId,
-    pub(super) offset: i64,
+/// The start of the names of all headers that a node gives a letter.
+const HEADER_PREFIX: &[u8] = b"__dlq.";
+
+/// Why a job was given up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
+#[non_exhaustive]
+pub enum LetterCause {
+    /// A worker has rejected it.
+    Rejected,
+    /// Its last attempt has failed.
+    DeliveryLimit,
+    /// An operator has given it up.
+    Operator,
+    /// The letter names no cause that this client knows.
+    Unknown,
 }
 
-impl LetterOfGroup {
-    /// Returns `None` unless the record is a letter of this group.
-    pub(super) fn read(record: &ConsumerRecord, group: &str) -> Option<Self> {
-        header(record, dead_letter::GROUP).filter(|named: &String| named == group)?;
+impl LetterCause {
+    /// Returns the cause in a few words.
+    #[must_use]
+    pub fn description(self) -> &'static str {
+        match self {
+            Self::Rejected => "rejected by a worker",
+            Self::DeliveryLimit => "out of attempts",
+            Self::Operator => "given up by an operator",
+            Self::Unknown => "unknown cause",
+        }
+    }
+
+    fn read(message: &str) -> Self {
+        match message.split('.').next() {
+            Some("Offset rejected by client") => Self::Rejected,
+            Some("Offset delivery count exceeded the threshold") => Self::DeliveryLimit,
+            Some("Offset given up by an operator") => Self::Operator,
+            _ => Self::Unknown,
+        }
+    }
+}
+
+/// What a dead letter says of the job that was given up.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeadLetter {
+    /// The share group that gave it up.
+    pub group: String,
+    /// The original's partition.
+    pub at: TopicPartition,
+    /// The original's offset.
+    pub offset: i64,
+    /// Why it was given up.
+    pub cause: LetterCause,
+    /// How often it was delivered.
+    pub attempts: Option<u32>,
+    /// Whether the letter has the original's key, value and headers.
+    pub has_copy: bool,
+    pub(super) topic_id: TopicId,
+}
+
+impl DeadLetter {
+    /// Returns `None` unless the record has the headers of a letter.
+    #[must_use]
+    pub fn read(record: &ConsumerRecord) -> Option<Self> {
+        let group: String = header(record, dead_letter::GROUP)?;
         let topic: String = header(record, dead_letter::TOPIC)?;
         let topic_id: TopicId = header(record, dead_letter::TOPIC_ID)?;
         let partition: i32 = header(record, dead_letter::PARTITION)?;
         let offset: i64 = header(record, dead_letter::OFFSET)?;
+        let message: String = header(record, dead_letter::MESSAGE).unwrap_or_default();
         let is_valid = check_topic_name(&topic).is_ok()
             && !topic_id.is_reserved()
             && partition >= 0
             && (0..i64::MAX).contains(&offset);
-        let at = TopicPartition::new(topic, partition);
-        is_valid.then_some(Self { letter_offset: record.offset, at, topic_id, offset })
+        is_valid.then(|| Self {
+            group,
+            at: TopicPartition::new(topic, partition),
+            offset,
+            cause: LetterCause::read(&message),
+            attempts: header(record, dead_letter::DELIVERY_COUNT),
+            has_copy: record.key.is_some()
+                || record.value.is_some()
+                || record.headers.iter().any(is_copied),
+            topic_id,
+        })
     }
 
     /// Returns whether the original of `next` comes later in the same partition.
     pub(super) fn precedes(&self, next: &Self) -> bool {
         self.at == next.at && self.topic_id == next.topic_id && self.offset < next.offset
     }
+}
+
+/// Returns whether a header of a letter is the original's.
+pub(super) fn is_copied(header: &Header) -> bool {
+    !header.key.starts_with(HEADER_PREFIX)
 }
 
 /// Parses the last header of a name: earlier ones are copies of the original's.

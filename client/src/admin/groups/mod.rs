@@ -6,21 +6,32 @@
 //! - `refusals` tells what the coordinator refuses the group's clients
 //! - `moves` resets committed offsets, or restores earlier ones
 //! - `history` reads the offset ledger, `events` the group's events, and `lag` its lag
-//! - `shares` has the counts and settings of share groups; `redrive` reads their `dead_letters`
+//! - `shares` has the counts and settings of share groups; `share_partitions` asks their leaders
+//! - `reset_counts` corrects what a reset reports of a share group
+//! - `dead_letters` parses a letter; `open_letters` reads those that `done_letters` does not list
+//! - `failed_jobs` lists those, and `redrive` delivers them again; `redrive_model` has its types
 
 mod dead_letters;
+mod done_letters;
 mod events;
+mod failed_jobs;
 mod history;
 mod lag;
 mod members;
 mod model;
 mod moves;
+mod open_letters;
 mod protocols;
 mod redrive;
+mod redrive_model;
 mod refusals;
+mod reset_counts;
+mod share_partitions;
 mod shares;
 
+pub use dead_letters::{DeadLetter, LetterCause};
 pub use events::{Actor, ExpelCause, GroupEvent, GroupEventKind};
+pub use failed_jobs::{FailedJob, FailedJobSelection, FailedJobs};
 pub use history::{OffsetChange, OffsetChangeKind, OffsetHistory};
 pub use lag::{GroupLag, PartitionLag};
 pub use members::{MemberRemoval, MembersToRemove};
@@ -33,9 +44,10 @@ pub use moves::{
 };
 
 pub use protocols::{ClientProtocol, GroupProtocols, GroupType};
-pub use redrive::{MissingOriginal, RedriveOptions, RedriveReport};
+pub use redrive_model::{CopyAction, MissingOriginal, RedriveOptions, RedriveReport};
 pub use refusals::{GroupRefusal, GroupRefusalKind};
-pub use shares::{GroupSettings, ShareCounts, ShareGroupLag};
+pub use share_partitions::{DeliveryStatus, DeliveryStatuses};
+pub use shares::{GroupSettings, JobOutcomes, ShareCounts, ShareGroupLag};
 use tonic::transport::Channel;
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;

@@ -8,6 +8,7 @@
 use waymark_proto::failure::FailureCode;
 use waymark_proto::v1 as wire;
 
+use super::reset_counts::QueueBeforeReset;
 use super::{at, service, some};
 use crate::admin::Admin;
 use crate::error::{Error, ErrorClass, Result};
@@ -18,6 +19,8 @@ use crate::server_error::check;
 
 /// The maximum number of attempts when concurrent resets interfere.
 const MAX_ATTEMPTS: u32 = 3;
+const UNCOUNTED: &str =
+    "more may be replayed and fewer skipped: the leader has not said which records are finished";
 
 /// The target position of a reset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,13 +114,23 @@ pub struct OffsetResetResult {
     /// The new offset; `None` if the offset was removed.
     pub after: Option<i64>,
     /// Records that will be read again, as far as the log still has them.
+    /// For a share group: the finished records from the new offset on.
     pub replayed: i64,
-    /// Records that will not be read.
+    /// Records that will not be read. For a share group: the unfinished ones below the new offset.
     pub skipped: i64,
-    /// Describes the adjustment, if the requested target could not be used.
+    /// Describes the adjustment, if the requested target could not be used, or a count is in doubt.
     pub adjusted: Option<String>,
     /// Whether the offset was moved.
     pub outcome: Result<()>,
+}
+
+impl OffsetResetResult {
+    /// Returns `false` if `replayed` is only a lower bound and `skipped` an upper one, because the
+    /// leader of a share group's partition has not said which records are finished.
+    #[must_use]
+    pub fn is_counted(&self) -> bool {
+        self.adjusted.as_ref().is_none_or(|note| !note.contains(UNCOUNTED))
+    }
 }
 
 /// The result of a reset or dry run for a group.
@@ -179,6 +192,7 @@ impl Admin {
             note: reset.note.clone(),
             seen_generation,
         };
+        let queue = Box::pin(QueueBeforeReset::read(self, group)).await?;
         self.client
             .call("resetting offsets", reset.repeat(), move |link, timeout| {
                 let call = link.call(request.clone(), timeout);
@@ -188,6 +202,7 @@ impl Admin {
                 }
             })
             .await
+            .map(|moved| recounted(moved, queue.as_ref()))
     }
 
     /// Restores a group's committed offsets to their values at an earlier time, from the ledger.
@@ -233,6 +248,7 @@ impl Admin {
             seen_generation,
         };
         let repeat = if restore.dry_run { Repeat::Harmless } else { Repeat::Conditional };
+        let queue = Box::pin(QueueBeforeReset::read(self, group)).await?;
         self.client
             .call("restoring offsets", repeat, move |link, timeout| {
                 let call = link.call(request.clone(), timeout);
@@ -242,6 +258,7 @@ impl Admin {
                 }
             })
             .await
+            .map(|moved| recounted(moved, queue.as_ref()))
     }
 
     /// The former name of [`Self::restore_group_offsets`]; the tuple is `(dry_run, note)`.
@@ -297,6 +314,21 @@ impl Admin {
             described => described.map(|group| group.generation),
         }
     }
+}
+
+/// Corrects the counts of a share group, or says that they may be wrong.
+fn recounted(mut moved: GroupResetResult, queue: Option<&QueueBeforeReset>) -> GroupResetResult {
+    for one in moved.moves.iter_mut().filter(|one| one.outcome.is_ok()) {
+        match queue.and_then(|queue| queue.counts(&one.at, one.after)) {
+            Some(Ok(counts)) => (one.replayed, one.skipped) = counts,
+            Some(Err(error)) => {
+                let earlier = one.adjusted.take().map(|note| note + "; ").unwrap_or_default();
+                one.adjusted = Some(format!("{earlier}{UNCOUNTED} ({error})"));
+            }
+            None => {}
+        }
+    }
+    moved
 }
 
 fn target(scope: &ResetScope, to: ResetTo) -> wire::ResetTarget {

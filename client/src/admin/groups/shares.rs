@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use waymark_proto::v1 as wire;
 
-use super::lag::{self, GroupLag};
+use super::lag::{self, GroupLag, PartitionLag};
 use super::{at, some};
 use crate::admin::model::ConfigChange;
 use crate::admin::topic_status::{TopicSetting, setting};
@@ -23,10 +23,23 @@ pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 pub struct ShareCounts {
     /// Records that a member holds.
     pub locked: i64,
-    /// Records that wait for their back-off, for an earlier record of their key, or for a member.
+    /// Records that wait for their delay or back-off, an earlier record of their key, or a member.
     pub waiting: i64,
     /// Records that were given up, and wait for their dead letter.
     pub dead: i64,
+}
+
+/// What became of a share group's records since its start or last reset.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct JobOutcomes {
+    /// Records that a member has accepted.
+    pub accepted: i64,
+    /// Failed deliveries after which the record came again.
+    pub retried: i64,
+    /// Records that were given up, with or without a dead letter. A redriven one counts again.
+    pub given_up: i64,
 }
 
 /// The lag of a share group.
@@ -37,9 +50,34 @@ pub struct ShareGroupLag {
     pub lag: GroupLag,
     /// For the partitions whose leader has answered.
     pub counts: BTreeMap<TopicPartition, ShareCounts>,
+    /// For the same partitions, once the cluster has activated `share-outcomes`.
+    pub outcomes: BTreeMap<TopicPartition, JobOutcomes>,
 }
 
 impl ShareGroupLag {
+    /// Returns the outcomes in one partition, if they are known.
+    #[must_use]
+    pub fn outcomes_in(&self, lag: &PartitionLag) -> Option<JobOutcomes> {
+        let is_untouched = lag.records.is_some()
+            && lag.committed.unwrap_or(0) == 0
+            && !self.counts.contains_key(&lag.at);
+        let is_zero = is_untouched && !self.outcomes.is_empty();
+        self.outcomes.get(&lag.at).copied().or(is_zero.then(JobOutcomes::default))
+    }
+
+    /// Adds up the outcomes, if those of all partitions are known.
+    #[must_use]
+    pub fn total_outcomes(&self) -> Option<JobOutcomes> {
+        let mut sum = JobOutcomes::default();
+        for lag in &self.lag.partitions {
+            let outcomes = self.outcomes_in(lag)?;
+            sum.accepted += outcomes.accepted;
+            sum.retried += outcomes.retried;
+            sum.given_up += outcomes.given_up;
+        }
+        (!self.outcomes.is_empty()).then_some(sum)
+    }
+
     /// Adds up the counts of all partitions.
     #[must_use]
     pub fn total(&self) -> ShareCounts {
@@ -97,10 +135,17 @@ impl Admin {
             })
             .await?;
         let mut counts = BTreeMap::new();
-        for wire::ShareCounts { topic, partition, locked, waiting, dead, .. } in answer.counts {
-            counts.insert(at(topic.as_ref(), partition)?, ShareCounts { locked, waiting, dead });
+        let mut outcomes = BTreeMap::new();
+        for wire::ShareCounts { topic, partition, locked, waiting, dead, totals, .. } in
+            answer.counts
+        {
+            let at = at(topic.as_ref(), partition)?;
+            if let Some(wire::ShareTotals { accepted, retried, given_up }) = totals {
+                outcomes.insert(at.clone(), JobOutcomes { accepted, retried, given_up });
+            }
+            counts.insert(at, ShareCounts { locked, waiting, dead });
         }
-        Ok(ShareGroupLag { lag: lag::read(answer.lag.unwrap_or_default())?, counts })
+        Ok(ShareGroupLag { lag: lag::read(answer.lag.unwrap_or_default())?, counts, outcomes })
     }
 
     /// Returns the settings of a share group, which need not exist.
@@ -137,5 +182,29 @@ impl Admin {
             link.answer(share_service(&link).alter_group_configs(call).await)
         });
         answer.await.map(GroupSettings::read)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outcomes_that_an_old_node_or_a_silent_leader_leaves_out_are_not_zero() {
+        let partition = |number| wire::PartitionLag {
+            topic: Some(crate::rpc::topic_ref("jobs")),
+            partition: Some(number),
+            records: Some(0),
+            ..Default::default()
+        };
+        let partitions = vec![partition(0), partition(1)];
+        let lag = lag::read(wire::GroupLag { partitions, ..Default::default() }).unwrap();
+        let mut share = ShareGroupLag { lag, counts: BTreeMap::new(), outcomes: BTreeMap::new() };
+        assert_eq!(share.total_outcomes(), None);
+        let known = JobOutcomes { accepted: 3, retried: 2, given_up: 1 };
+        share.outcomes.insert(TopicPartition::new("jobs", 0), known);
+        assert_eq!(share.total_outcomes(), Some(known));
+        share.lag.partitions[1].records = None;
+        assert_eq!(share.total_outcomes(), None);
     }
 }

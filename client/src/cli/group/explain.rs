@@ -42,7 +42,9 @@ pub(super) async fn run(
         && let Ok(share) = admin.share_group_lag(group).await
     {
         let settings = admin.group_settings(group).await.ok();
-        explained = explained.with_share_group(&share, settings.as_ref());
+        let statuses = admin.delivery_statuses(&share).await;
+        explained =
+            explained.with_share_group(&share, settings.as_ref()).with_delivery_statuses(&statuses);
     }
     context.out.either(&explained, ToString::to_string)?;
     Ok(Exit::Done)

@@ -5,13 +5,15 @@
 //! - `moves` has `reset`, `seek` and `undo`; `reset_target` and `file` parse their targets
 //! - `restored` fits the offsets of a file to a restored topic
 //! - `removal` deletes groups and expels members, `delete_offsets` deletes some offsets
-//! - `settings` and `redrive` are for share groups, and `shares` tells the others which those are
+//! - `settings`, `failed`, `give_up` and `redrive` are for share groups, which `shares` recognises
 //! - `rows` holds the rows of partitions that several of them print
 
 mod delete_offsets;
 mod describe;
 mod explain;
+mod failed;
 mod file;
+mod give_up;
 mod history;
 mod lag;
 mod list;
@@ -71,6 +73,10 @@ pub enum GroupCommand {
     Alter(settings::AlterGroupArguments),
     /// Deliver the records of a share group's dead letters again, each letter once
     Redrive(redrive::RedriveArguments),
+    /// List the jobs that a share group has given up, with cause, attempts and the original
+    Failed(failed::FailedArguments),
+    /// Give up one job of a share group, and leave all others as they are
+    GiveUp(give_up::GiveUpArguments),
 }
 
 pub(super) async fn run(command: GroupCommand, context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -88,7 +94,9 @@ pub(super) async fn run(command: GroupCommand, context: &mut Context<'_>) -> Res
         GroupCommand::Seek(arguments) => Box::pin(moves::seek(arguments, context)).await,
         GroupCommand::RemoveMember(arguments) => removal::remove(arguments, context).await,
         GroupCommand::Alter(arguments) => settings::alter(arguments, context).await,
-        GroupCommand::Redrive(arguments) => Box::pin(redrive::run(arguments, context)).await,
+        GroupCommand::Redrive(arguments) => Box::pin(redrive::run(&arguments, context)).await,
+        GroupCommand::Failed(arguments) => Box::pin(failed::run(arguments, context)).await,
+        GroupCommand::GiveUp(arguments) => Box::pin(give_up::run(arguments, context)).await,
         GroupCommand::Watch(arguments) => Box::pin(watch::run(&arguments, context)).await,
     }
 }

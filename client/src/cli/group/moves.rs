@@ -2,6 +2,7 @@
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::Context;
 use super::super::input;
@@ -221,6 +222,8 @@ struct MovesOutput {
     members: i32,
     replayed: i64,
     skipped: i64,
+    /// If not, `replayed` is a lower bound and `skipped` an upper one.
+    is_counted: bool,
     moves: Vec<MoveRow>,
 }
 
@@ -255,6 +258,7 @@ fn print_moves(
         members: moved.members,
         replayed: done().map(|one| one.replayed).sum(),
         skipped: done().map(|one| one.skipped).sum(),
+        is_counted: done().all(OffsetResetResult::is_counted),
         moves: moved.moves.iter().map(reported).collect(),
     };
     context.out.either(&reported, text)?;
@@ -263,6 +267,10 @@ fn print_moves(
         print_note!(
             "note: a share group gets every record from its new start offsets on, also accepted ones; it forgets its locks, its delivery counts and the dead letters that wait"
         );
+        let command =
+            SuggestedCommand::new("group give-up").operand(group).option("topic", "TOPIC");
+        let command = command.option("partition", "PARTITION").option("offset", "OFFSET");
+        print_note!("note: to skip one job and repeat none, use instead: {command}");
     }
     context.finished(failure)
 }
@@ -303,11 +311,11 @@ fn text(reported: &MovesOutput) -> String {
 }
 
 fn summary(reported: &MovesOutput) -> String {
-    let records = format!(
-        "{} to replay, {} to skip",
-        count(reported.replayed, "record"),
-        count(reported.skipped, "record")
-    );
+    let skipped = count(reported.skipped, "record");
+    let records = match reported.is_counted {
+        true => format!("{} to replay, {skipped} to skip", count(reported.replayed, "record")),
+        false => format!("an unknown number of records to replay, at most {skipped} to skip"),
+    };
     let members = match (reported.members, reported.dry_run) {
         (0, _) => String::new(),
         (some, true) => format!(

@@ -9,7 +9,7 @@ use super::super::output::{printable, rendered, table};
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::words::count;
 use crate::error::Error;
-use crate::{RedriveOptions, RedriveReport};
+use crate::{CopyAction, RedriveOptions, RedriveReport};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -20,9 +20,25 @@ pub struct RedriveArguments {
     /// Read the dead letters of this topic [default: the group's errors.deadletterqueue.topic.name]
     #[arg(long, value_name = "TOPIC")]
     from_topic: Option<String>,
+    /// Only this letter, as `group failed` lists it [default: all]
+    #[arg(long, value_name = "PARTITION:OFFSET", value_parser = letter_position)]
+    letter: Option<(i32, i64)>,
+    /// Where an original is gone, append the letter's copy to its topic. Every group sees that
+    #[arg(long)]
+    send_copies: bool,
+    /// Where an original is gone, be done with its letter, and do not fail
+    #[arg(long, conflicts_with = "send_copies")]
+    skip_gone: bool,
     /// Count the records without changing anything
     #[arg(long)]
     dry_run: bool,
+}
+
+fn letter_position(text: &str) -> Result<(i32, i64), &'static str> {
+    let position = text
+        .split_once(':')
+        .and_then(|(partition, offset)| Some((partition.parse().ok()?, offset.parse().ok()?)));
+    position.ok_or("expected the letter's partition and offset, such as 0:17")
 }
 
 #[derive(Debug, Serialize)]
@@ -34,25 +50,63 @@ struct RedriveOutput {
 }
 
 pub(super) async fn run(
-    arguments: RedriveArguments,
+    arguments: &RedriveArguments,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
-    let RedriveArguments { group, from_topic, dry_run } = arguments;
+    let RedriveArguments { group, from_topic: topic, letter, dry_run, .. } = arguments.clone();
+    let copies = match (arguments.send_copies, arguments.skip_gone) {
+        (true, _) => CopyAction::Send,
+        (_, true) => CopyAction::Skip,
+        _ => CopyAction::Keep,
+    };
     let admin = context.global.connect().await?.admin();
-    let options = RedriveOptions::default().dry_run(dry_run).patience(context.global.timeout);
-    let options = from_topic.into_iter().fold(options, RedriveOptions::topic);
+    let patience = context.global.timeout;
+    let options = RedriveOptions { dry_run, topic, patience, letter, copies };
     let report = admin.redrive_in_steps(&group, options).await;
     let report = report.map_err(|failed| refused(&group, &failed.error).after(failed.done))?;
-    let failure = (report.remaining > 0).then(|| {
+    let full = (report.remaining > 0).then(|| {
         let letters = count(report.remaining, "letter");
-        let why = format!("{letters} left, because a partition has as many unfinished records as share.partition.max.record.locks allows; let the group's members work, and repeat this command");
-        Failure::new(Exit::Refused, why)
+        format!("{letters} left, because a partition has as many unfinished records as share.partition.max.record.locks allows; let the group's members work, and repeat this command")
     });
+    let why = Vec::from_iter(full.into_iter().chain(about_gone(arguments, &report))).join("; ");
     context.out.either(&RedriveOutput { group, dry_run, report }, text)?;
-    context.finished(failure)
+    if dry_run && !why.is_empty() {
+        context.out.flush()?;
+        print_note!("note: the redrive would fail: {why}");
+    }
+    context.finished((!dry_run && !why.is_empty()).then(|| Failure::new(Exit::Refused, why)))
 }
 
-fn refused(group: &str, error: &Error) -> Failure {
+/// Says what can be done about the originals that are gone.
+fn about_gone(arguments: &RedriveArguments, report: &RedriveReport) -> Option<String> {
+    let gone = report.gone + report.topic_gone;
+    if gone == 0 || arguments.skip_gone {
+        return None;
+    }
+    let mut parts = vec![format!("the original is gone for {}", count(gone, "job"))];
+    if gone > report.copies_kept {
+        let lost = count(gone - report.copies_kept, "letter");
+        parts.push(format!("there is no copy in {lost}, so only the producer can send those jobs again (errors.deadletterqueue.copy.record.enable=true keeps copies)"));
+    }
+    if report.copies_kept > 0 {
+        let mut command = SuggestedCommand::new("group redrive").operand(&arguments.group);
+        if let Some(topic) = &arguments.from_topic {
+            command = command.option("from-topic", topic);
+        }
+        if let Some((partition, offset)) = arguments.letter {
+            command = command.option("letter", format_args!("{partition}:{offset}"));
+        }
+        let command = command.flag("send-copies");
+        parts.push(format!("there is a copy in {}", count(report.copies_kept, "letter")));
+        if report.topic_gone > 0 {
+            parts.push("a deleted topic must exist again, and the group must read it".to_owned());
+        }
+        parts.push(format!("pass the copies over with --skip-gone, or send them as new records, which every group sees, with: {command}"));
+    }
+    Some(parts.join("; "))
+}
+
+pub(super) fn refused(group: &str, error: &Error) -> Failure {
     if !matches!(error, Error::Config(_)) {
         return about(group, error);
     }
@@ -66,12 +120,13 @@ fn refused(group: &str, error: &Error) -> Failure {
 
 fn text(RedriveOutput { group, dry_run, report }: &RedriveOutput) -> String {
     let done = if *dry_run { "dry run, would redrive" } else { "redrove" };
-    let records = count(report.reopened, "record");
+    let records = count(report.reopened + report.copies_sent, "record");
     let mut lines = vec![printable(format_args!(
         "{done} {records} of group {group}, by the letters in {}",
         report.topic
     ))];
     let others = [
+        (report.copies_sent, "of them from the letter's copy, as a new record"),
         (report.unfinished, "that the group will get anyway"),
         (report.gone + report.topic_gone, "NOT redriven, because the original is gone"),
         (report.skipped, "passed over there: no letter of this group and its present topics"),

@@ -6,8 +6,9 @@ use crate::json::UnfinishedRecords;
 pub(super) use crate::json::{PartitionRow, Totals};
 
 impl UnfinishedRecords {
-    fn cells(&self) -> [String; 3] {
-        [self.locked, self.waiting, self.dead].map(or_dash)
+    fn cells(&self) -> [String; 6] {
+        [self.locked, self.waiting, self.dead, self.accepted, self.retried, self.given_up]
+            .map(or_dash)
     }
 }
 
@@ -27,8 +28,8 @@ impl Totals {
             None => "unknown".to_owned(),
         };
         let unfinished = self.unfinished.as_ref().map_or_else(String::new, |unfinished| {
-            let [locked, waiting, dead] = unfinished.cells();
-            format!("  locked {locked}  waiting {waiting}  dead {dead}  lost {}", self.lost_records)
+            let [locked, waiting, dead, accepted, retried, given_up] = unfinished.cells();
+            format!("  locked {locked}  waiting {waiting}  dead {dead}  lost {}  accepted {accepted}  retried {retried}  given up {given_up}", self.lost_records)
         });
         format!("lag {lag}{unfinished}{unknown}{hidden}")
     }
@@ -57,7 +58,9 @@ impl Totals {
 
 pub(super) fn text(rows: &[PartitionRow]) -> String {
     let positions: &[&str] = match rows.iter().any(|row| row.unfinished.is_some()) {
-        true => &["start offset", "end", "locked", "waiting", "dead"],
+        true => {
+            &["start offset", "end", "locked", "waiting", "dead", "accepted", "retried", "given up"]
+        }
         false => &["member", "committed", "start", "end"],
     };
     let lags = ["lag", "lag time", "catching up/s", "time to loss", "note"];

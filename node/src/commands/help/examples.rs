@@ -67,6 +67,8 @@ pub(super) const ALL: &[&str] = &[
     "waymark group watch billing",
     "waymark group alter workers --set share.delivery.count.limit=3",
     "waymark group redrive workers --dry-run",
+    "waymark group failed workers",
+    "waymark group give-up workers --topic jobs --partition 0 --offset 17",
     "waymark cluster describe",
     "waymark cluster health --wait 1m",
     "waymark cluster verify",

@@ -68,7 +68,7 @@ async fn a_redrive_takes_each_letter_once_and_names_the_originals_that_are_gone(
 
     expect(&cluster, "group redrive workers --dry-run", 0, "would redrive 2 records");
     assert!(drain(&cluster).is_empty());
-    expect(&cluster, "group redrive workers", 0, "1 record NOT redriven");
+    expect(&cluster, "group redrive workers", 1, "1 record NOT redriven");
     assert_eq!(drain(&cluster), [1, 2]);
     cluster.run("group alter workers --unset errors.deadletterqueue.topic.name");
     expect(&cluster, "group redrive workers", 1, "--from-topic");

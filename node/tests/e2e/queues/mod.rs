@@ -4,6 +4,7 @@ mod backup;
 mod consuming;
 mod dead_letters;
 mod executing;
+mod failed_jobs;
 mod guide;
 mod moving;
 

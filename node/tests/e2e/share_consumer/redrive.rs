@@ -92,6 +92,7 @@ async fn a_redrive_skips_foreign_records_and_reports_originals_that_are_gone() {
     admin.create_topic(NewTopic::new(TOPIC).partitions(1)).await.unwrap();
     submit(&cluster.client().await, 1, 3).await;
     let report = redrive(&client, RedriveOptions::default()).await;
-    assert_eq!((report.reopened, report.topic_gone, report.skipped), (0, 2, 0), "{report:?}");
+    assert_eq!((report.reopened, report.topic_gone, report.skipped), (0, 3, 0), "{report:?}");
+    assert_eq!(report.copies_kept, 3, "the first redrive has kept one copy");
     assert_eq!(take(&worker, 3).await.len(), 3, "the worker follows the new topic");
 }

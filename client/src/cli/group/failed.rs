@@ -1,0 +1,167 @@
+//! `group failed`: a line for each job that a share group has given up.
+
+use std::sync::Arc;
+
+use clap::Args;
+use serde::Serialize;
+use waymark_proto::suggested_command::SuggestedCommand;
+
+use super::super::Context;
+use super::super::output::{or_dash, printable, rendered, table};
+use super::super::reading::{JsonRecord, RecordDecoder, ShownPart, ShownRecord};
+use super::redrive::refused;
+use super::{EXIT_CODES, Exit, Failure};
+use crate::admin::words::{count, rfc3339};
+use crate::{FailedJob, FailedJobSelection, FailedJobs, LetterCause};
+
+/// A table shows so many characters of a key or a value.
+const PREVIEW_LENGTH: usize = 60;
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct FailedArguments {
+    /// The share group's name
+    #[arg(value_name = "GROUP")]
+    group: String,
+    /// Read the dead letters of this topic [default: the group's errors.deadletterqueue.topic.name]
+    #[arg(long, value_name = "TOPIC")]
+    from_topic: Option<String>,
+    /// List at most so many jobs
+    #[arg(long, value_name = "JOBS", default_value_t = 100)]
+    limit: usize,
+    /// Pass over so many jobs first
+    #[arg(long, value_name = "JOBS", default_value_t = 0)]
+    skip: usize,
+}
+
+#[derive(Serialize)]
+struct FailedOutput<'a> {
+    group: &'a str,
+    letter_topic: &'a str,
+    total: usize,
+    jobs: Vec<FailedRow<'a>>,
+}
+
+#[derive(Serialize)]
+struct FailedRow<'a> {
+    /// As `group redrive --letter` takes it.
+    letter: String,
+    time_ms: i64,
+    topic: &'a str,
+    partition: i32,
+    offset: i64,
+    cause: LetterCause,
+    attempts: Option<u32>,
+    has_copy: bool,
+    is_gone: Option<bool>,
+    error: Option<String>,
+    record: Option<JsonRecord<'a>>,
+}
+
+pub(super) async fn run(
+    FailedArguments { group, from_topic: topic, limit, skip }: FailedArguments,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    let admin = context.global.connect().await?.admin();
+    let selection = FailedJobSelection { topic, skip, limit, ..FailedJobSelection::default() };
+    let found = admin.failed_jobs(&group, &selection).await;
+    let found = found.map_err(|error| refused(&group, &error))?;
+    let waiting = admin.share_group_lag(&group).await?.total().dead;
+    let decoder = RecordDecoder {
+        admin,
+        schemas: Arc::default(),
+        key_as: None,
+        value_as: None,
+        hides_bytes: false,
+        names_branches: true,
+    };
+    let mut records = Vec::new();
+    for job in &found.jobs {
+        records.push(match job.record.clone() {
+            Some(record) => Some(Box::pin(decoder.decode(record)).await),
+            None => None,
+        });
+    }
+    let jobs =
+        found.jobs.iter().zip(&records).map(|(job, shown)| row(job, shown.as_ref())).collect();
+    let output =
+        FailedOutput { group: &group, letter_topic: &found.topic, total: found.total, jobs };
+    context.out.either(&output, |_| text(&group, &found, &records))?;
+    context.out.flush()?;
+    if waiting > 0 {
+        let explain = SuggestedCommand::new("group explain").operand(&group);
+        let jobs = count(waiting, "job");
+        print_note!(
+            "note: the list lacks {jobs} whose letters are not written yet; see why with: {explain}"
+        );
+    }
+    if found.total > 0 && !context.out.is_json() {
+        let mut redrive = SuggestedCommand::new("group redrive").operand(&group);
+        if let Some(topic) = &selection.topic {
+            redrive = redrive.option("from-topic", topic);
+        }
+        print_note!("note: deliver all again, or one by adding --letter LETTER, with: {redrive}");
+    }
+    Ok(Exit::Done)
+}
+
+fn position(job: &FailedJob) -> String {
+    format!("{}:{}", job.letter_partition, job.letter_offset)
+}
+
+fn row<'a>(job: &'a FailedJob, shown: Option<&'a ShownRecord>) -> FailedRow<'a> {
+    FailedRow {
+        letter: position(job),
+        time_ms: job.time_ms,
+        topic: &job.letter.at.topic,
+        partition: job.letter.at.partition,
+        offset: job.letter.offset,
+        cause: job.letter.cause,
+        attempts: job.letter.attempts,
+        has_copy: job.letter.has_copy,
+        is_gone: job.is_gone.as_ref().ok().copied(),
+        error: job.is_gone.as_ref().err().map(ToString::to_string),
+        record: shown.map(JsonRecord::from),
+    }
+}
+
+fn preview(part: Option<&ShownPart>) -> String {
+    let Some(bytes) = part.and_then(|part| part.bytes.as_ref()) else { return "-".to_owned() };
+    let text = String::from_utf8_lossy(bytes);
+    let start: String = text.chars().take(PREVIEW_LENGTH).collect();
+    if start.len() < text.len() { start + "…" } else { start }
+}
+
+fn text(group: &str, found: &FailedJobs, records: &[Option<ShownRecord>]) -> String {
+    let jobs = count(found.total as u64, "failed job");
+    let mut head = printable(format_args!("group {group} has {jobs} in {}", found.topic));
+    if found.jobs.len() < found.total {
+        head = format!("{head}; {} shown, choose others with --skip and --limit", found.jobs.len());
+    }
+    if found.jobs.is_empty() {
+        return head;
+    }
+    let mut lines = table([
+        "letter", "time", "original", "offset", "cause", "attempts", "key", "value", "note",
+    ]);
+    for (job, shown) in found.jobs.iter().zip(records) {
+        let note = match &job.is_gone {
+            Ok(false) => String::new(),
+            Ok(true) if job.letter.has_copy => "the original is gone; this is its copy".to_owned(),
+            Ok(true) => "the original is gone".to_owned(),
+            Err(error) => format!("the original was not read: {error}"),
+        };
+        lines.add_row([
+            position(job),
+            rfc3339(job.time_ms),
+            job.letter.at.to_string(),
+            job.letter.offset.to_string(),
+            job.letter.cause.description().to_owned(),
+            or_dash(job.letter.attempts),
+            preview(shown.as_ref().and_then(|shown| shown.key.as_ref())),
+            preview(shown.as_ref().and_then(|shown| shown.value.as_ref())),
+            note,
+        ]);
+    }
+    format!("{head}\n{}", rendered(&lines))
+}
