@@ -21,7 +21,7 @@ const FILES: &[(&str, &str)] = files! {
     "json.js" "poll.js" "router.js" "site.js" "components/basics.js" "components/chart.js"
     "components/cluster-map.js" "components/dialog.js" "components/finder.js" "components/table.js"
     "components/verify.js" "pages/access.js" "pages/acls.js" "pages/limits.js"
-    "pages/roles.js" "pages/group.js" "pages/group-tabs.js"
+    "pages/roles.js" "pages/failed-jobs.js" "pages/group.js" "pages/group-tabs.js"
     "pages/groups.js" "pages/login.js" "pages/messages.js" "pages/nodes.js" "pages/overview.js"
     "pages/produce.js" "pages/record.js" "pages/reset.js" "pages/topic.js" "pages/topic-dialogs.js"
     "pages/topics.js" "pages/mirrors.js" "pages/schemas.js" "pages/subject.js" "difference.js"

@@ -59,8 +59,10 @@ type Part = Maybe<{
 }>;
 interface LogRecord {
   partition: number; offset: number; timestamp: string; key: Part; value: Part; cells: Part[];
-  headers: { key: Part; value: Part }[]; header_count: number;
+  headers: { key: Part; value: Part }[]; header_count: number; is_letter: boolean; letter: Maybe<DeadLetter>;
 }
+/** What a dead letter says of its original. */
+interface DeadLetter { group: string; topic: string; partition: number; offset: number; cause: string; attempts: Maybe<number>; has_copy: boolean }
 interface Undecoded { partition: number; offset: number; message: string }
 interface SearchLine {
   record?: LogRecord; problem?: { partition: number; message: string }; error?: Failure; cursor?: number[][]; undecoded?: Maybe<Undecoded>;
@@ -86,16 +88,22 @@ interface Group {
   name: string; state: string; generation: number; assignor: string; coordinator: Maybe<number>; members: number;
   expires_time_ms: Maybe<number>; type: string; client_assigned: boolean; assigning_member: Maybe<string>;
   sum: Maybe<LagSum>; topics: string[]; compacted_topics: string[]; is_share: boolean; unfinished: Maybe<ShareCounts>;
+  outcomes: Maybe<{ accepted: number; retried: number; given_up: number }>;
 }
+/** `position` is the partition and the offset of the letter. `record` is the original, or else its copy. */
+interface FailedJob {
+  letter: DeadLetter; position: [number, number]; timestamp: string; record: Maybe<LogRecord>; is_gone: Maybe<boolean>; error: Maybe<string>;
+}
+interface FailedJobList extends Page<FailedJob> { topic: string; is_complete: boolean }
 interface ShareCounts { locked: Maybe<number>; waiting: Maybe<number>; dead: Maybe<number> }
 interface RedriveReport {
-  reopened: number; unfinished: number; gone: number; topic_gone: number; remaining: number;
+  reopened: number; unfinished: number; gone: number; topic_gone: number; remaining: number; copies_kept: number; copies_sent: number;
   missing: { topic: string; partition: number; offset: number }[];
 }
 interface LagRow extends Partial<ShareCounts> {
   topic: string; partition: number; member: Maybe<string>; client_id: Maybe<string>; committed: Maybe<number>;
   log_start: Maybe<number>; log_end: Maybe<number>; lag: Maybe<number>; lag_ms: Maybe<number>; loss_in_ms: Maybe<number>;
-  lost_records: number; held: boolean;
+  lost_records: number; held: boolean; given_up?: Maybe<number>;
 }
 interface MemberRow {
   member: string; instance: Maybe<string>; client_id: string; address: string; protocol: Maybe<string>; assigns: boolean;
@@ -112,7 +120,7 @@ interface OffsetChange {
 }
 interface OffsetMove {
   topic: string; partition: number; before: Maybe<number>; after: Maybe<number>; replayed: number; skipped: number;
-  adjusted: Maybe<string>; error: Maybe<string>;
+  adjusted: Maybe<string>; is_counted: boolean; error: Maybe<string>;
 }
 interface ResetResult { moves: OffsetMove[]; members: number; generation: number; time_ms: Maybe<number> }
 

@@ -66,6 +66,18 @@ pub(super) async fn charts(call: &ApiCall) -> ApiResult {
         let values: Vec<Value> = it.values.iter().copied().map(rounded).collect();
         json!({ "name": it.name, "metric": metric, "values": values, "partial": runs(&it.partial) })
     });
+    let outcomes = history.outcomes.iter().flat_map(|(group, rates)| {
+        let lines = [
+            ("accepted", &rates.accepted),
+            ("retried", &rates.retried),
+            ("given_up", &rates.given_up),
+        ];
+        lines.map(|(metric, values)| {
+            let values: Vec<Value> = values.iter().copied().map(rounded).collect();
+            json!({ "name": group, "metric": metric, "values": values, "partial": [] })
+        })
+    });
+    let series = series.chain(outcomes);
     let MetricHistory { start_ms, step_ms, silent_nodes, .. } = &history;
     Ok(
         json!({ "start_ms": start_ms, "step_ms": step_ms, "silent_nodes": silent_nodes, "series": series.collect::<Vec<_>>() }),

@@ -168,7 +168,9 @@ pub(super) async fn describe(call: &ApiCall) -> ApiResult {
     let (described, protocols) = (described?, only(protocols?)?);
     let (lag, share) = lag.ok().unzip();
     let sum = LagSum::of(lag.as_ref(), None);
-    let unfinished = share.flatten().map(|share| share.total());
+    let share = share.flatten();
+    let outcomes = share.as_ref().and_then(ShareGroupLag::total_outcomes);
+    let unfinished = share.map(|share| share.total());
     let topics: Vec<&String> = sum.iter().flat_map(|it| &it.topics).take(MOST_TOPICS).collect();
     let compacted = compacted_among(&call.session, topics.iter().copied()).await;
     Ok(json!({
@@ -176,7 +178,7 @@ pub(super) async fn describe(call: &ApiCall) -> ApiResult {
         "coordinator": described.coordinator, "members": described.members.len(), "expires_time_ms": described.expires_time_ms,
         "type": protocols.protocol_type, "client_assigned": protocols.is_client_assigned, "assigning_member": protocols.assigning_member,
         "sum": sum, "topics": topics, "compacted_topics": compacted,
-        "is_share": protocols.group_type == GroupType::Share, "unfinished": unfinished,
+        "is_share": protocols.group_type == GroupType::Share, "unfinished": unfinished, "outcomes": outcomes,
     }))
 }
 
@@ -242,7 +244,9 @@ pub(super) async fn explain(call: &ApiCall) -> ApiResult {
         Explanation::of(facts).with_transactions(&blocking).with_refusals(&refusals);
     if let Some(share) = share.flatten() {
         let settings = admin.group_settings(&group).await.ok();
-        explained = explained.with_share_group(&share, settings.as_ref());
+        let statuses = admin.delivery_statuses(&share).await;
+        explained =
+            explained.with_share_group(&share, settings.as_ref()).with_delivery_statuses(&statuses);
     }
     let earlier =
         explained.rounds.drain(..explained.rounds.len().saturating_sub(MOST_ROUNDS)).count();

@@ -87,6 +87,7 @@ pub(crate) async fn read(path: &str, call: &ApiCall) -> ApiResult {
         "group/explain" => groups::explain,
         "group/history" => groups::history,
         "group/settings" => shares::settings,
+        "group/failed" => shares::failed,
         "mirror/status" => mirrors::status,
         "transaction/list" => transactions::list,
         "cluster/describe" => nodes::describe,

@@ -86,6 +86,7 @@ async fn answer(
     }
     let moves = result.moves.into_iter().map(|it| {
         json!({
+            "is_counted": it.is_counted(),
             "topic": &*it.at.topic, "partition": it.at.partition, "before": it.before, "after": it.after, "replayed": it.replayed,
             "skipped": it.skipped, "adjusted": it.adjusted, "error": it.outcome.err().map(|it| ApiError::from(it).message),
         })

@@ -4,7 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde_json::{Value, json};
+use waymark_client::DeadLetter;
 use waymark_client::cli::reading::{Conversion, RecordField, ShownPart, ShownRecord};
+use waymark_proto::dead_letter;
 
 /// How much of a record is shown.
 #[derive(Debug, Clone, Copy)]
@@ -92,6 +94,14 @@ fn converted(shown: Option<&ShownPart>, stored: Option<&Bytes>, usual: &str, mos
     json
 }
 
+/// Shows what a dead letter says of its original.
+pub(crate) fn letter(letter: &DeadLetter) -> Value {
+    json!({
+        "group": start_of(&letter.group, PREVIEW.value_bytes), "topic": &*letter.at.topic, "partition": letter.at.partition,
+        "offset": letter.offset, "cause": letter.cause.description(), "attempts": letter.attempts, "has_copy": letter.has_copy,
+    })
+}
+
 /// Shows a record after its mask, which has taken the stored bytes away.
 pub(crate) fn record(
     record: &ShownRecord,
@@ -116,6 +126,9 @@ pub(crate) fn record(
         let bytes = bytes.as_ref().filter(|_| extent.has_stored);
         converted(shown.as_ref(), bytes, &format!("{}-{what}", stored.topic), most)
     });
+    // A mask takes the values of the headers, but may leave their names.
+    let is_letter =
+        !hides_names && stored.headers.iter().any(|header| header.key == dead_letter::TOPIC_ID);
     json!({
         "partition": stored.partition,
         "offset": stored.offset,
@@ -126,6 +139,8 @@ pub(crate) fn record(
         "cells": Vec::from_iter(cells),
         "headers": Vec::from_iter(headers),
         "header_count": stored.headers.len(),
+        "is_letter": is_letter,
+        "letter": DeadLetter::read(stored).as_ref().map(letter),
     })
 }
 

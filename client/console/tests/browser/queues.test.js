@@ -1,9 +1,10 @@
-// Share groups: their counts, their settings, their dead letters and a redrive.
+// Share groups: their counts, their settings, their failed jobs and a redrive.
+// WAYMARK_PICTURES=DIR keeps pictures of these views.
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, test } from 'node:test';
-import { button, checkAccessibility, copiedCommand, dialogOf, field, open, rowsOf, sees } from './browser.js';
+import { button, checkAccessibility, copiedCommand, dialogOf, field, open, rowsOf, sees, show } from './browser.js';
 import { Cluster, eventually } from './cluster.js';
 
 const GROUP = '<b>workers&';
@@ -17,6 +18,18 @@ await cluster.run('produce jobs', `${'j'.repeat(900000)}\n`);
 const member = cluster.spawn(`consume jobs --share ${GROUP}`);
 await once(member.stdout, 'readable');
 member.kill('SIGKILL');
+
+/** Checks a view, and takes its pictures. @param {import('./browser.js').Tab} tab @param {string} view */
+async function inspect(tab, view) {
+  await checkAccessibility(tab);
+  const folder = process.env.WAYMARK_PICTURES;
+  if (!folder) return;
+  for (const [colorScheme, width] of /** @type {const} */ ([['dark', 1440], ['light', 360], ['light', 1440]])) {
+    await tab.emulateMedia({ colorScheme });
+    await tab.setViewportSize({ width, height: 900 });
+    await tab.screenshot({ path: `${folder}/queue-${view}-${colorScheme}-${width}.png`, fullPage: true, animations: 'disabled' });
+  }
+}
 
 test('a letter waits for its topic, is found by the link, and is redriven', async () => {
   const tab = await open(`${cluster.url()}#/groups`);
@@ -36,6 +49,8 @@ test('a letter waits for its topic, is found by the link, and is redriven', asyn
   await cluster.run('produce failed', 'no letter\n');
   await tab.getByRole('link', { name: 'dead letters in failed' }).click();
   assert.equal((await rowsOf(tab, 'Records')).length, 1);
+  assert.match((await rowsOf(tab, 'Records'))[0].join(' '), /not copied dead letter\s*jobs\/0, offset 0: out of attempts \(1 attempt\)$/);
+  await inspect(tab, 'letters');
   await tab.goBack();
 
   const dialog = await dialogOf(tab, 'Redrive');
@@ -55,4 +70,60 @@ test('a setting is changed, unless its value is out of range', async () => {
   await button(dialog, 'Save').click();
   await sees(tab, 'share.delivery.count.limit changed');
   assert.match(await cluster.run(`group describe ${GROUP}`), /share.delivery.count.limit +7/);
+});
+
+test('failed jobs are counted, charted and listed, and are redriven alone, together and as copies', async () => {
+  await cluster.run('topic create mails mails-failed --partitions 1 -c errors.deadletterqueue.group.enable=true');
+  const own = ['share.auto.offset.reset=earliest', 'errors.deadletterqueue.topic.name=mails-failed', 'errors.deadletterqueue.copy.record.enable=true'];
+  await cluster.run(`group alter mailers --set ${own.join(' --set ')}`);
+  await cluster.run('produce mails', 'welcome\n');
+  await cluster.run('consume mails --share mailers -e');
+  const tab = await open(`${cluster.url()}#/group?name=mailers&tab=failed`);
+  await sees(tab, 'No failed jobs found');
+  const rate = tab.locator('.legend li', { hasText: 'Given up' }).locator('b');
+  await sees(rate, '0');
+
+  await cluster.run('produce mails', 'invoice\n<i>reminder\nreceipt\nsurvey\n');
+  for (const offset of [1, 2, 3, 4]) await cluster.run(`group give-up mailers --topic mails --partition 0 --offset ${offset}`);
+  await sees(rate, /[1-9]/);
+  await sees(tab.locator('.stats > div', { hasText: 'Given up' }), '4');
+  await sees(tab, '4 failed jobs');
+  await cluster.run('topic delete-records mails --before 2');
+  await tab.reload();
+  await sees(tab, 'only a copy');
+  /** @param {string[]} values */
+  const lists = (values) => eventually(async () => assert.deepEqual((await rowsOf(tab, 'Failed jobs')).map((cells) => cells[5]), values));
+  await lists(['invoice', '<i>reminder', 'receipt', 'survey']);
+  await sees(tab, 'Given up by an operator');
+  await inspect(tab, 'failed');
+
+  const dialog = await dialogOf(tab, 'Redrive letter 0:2');
+  /** @param {string} planned @param {string} outcome */
+  const redrive = async (planned, outcome) => {
+    await sees(dialog, planned);
+    await button(dialog, 'Redrive').click();
+    await sees(dialog, outcome);
+    await button(dialog, 'Done').click();
+  };
+  assert.match(await cluster.shell(`${await copiedCommand(tab, dialog)} --dry-run`), /would redrive 1 record/);
+  await redrive('1 record to redrive', 'The group gets 1 record again');
+  assert.equal(await cluster.run('consume mails --share mailers -e'), 'receipt\n');
+  await dialogOf(tab, 'Redrive all');
+  await sees(dialog, 'There is a copy in 1 letter');
+  await inspect(tab, 'redrive');
+  await redrive('2 records to redrive', 'Not every job was redriven');
+  await lists(['invoice']);
+
+  await dialogOf(tab, 'Reset offsets', { 'Reset to': 'shift', 'Records forward': '1' });
+  await sees(dialog, 'Skips 1 record, replays 1');
+  await inspect(tab, 'reset');
+  await button(dialog, 'Cancel').click();
+
+  await dialogOf(tab, 'Redrive all', { 'Where only a copy is left': 'send' });
+  await redrive('1 record to redrive', 'The group gets 1 record again');
+  await sees(tab, 'No failed jobs found');
+  assert.equal(await cluster.run('consume mails --share mailers -e'), '<i>reminder\nsurvey\ninvoice\n');
+  await show(tab, 'topic?name=mails-failed&record=0:1');
+  await sees(dialog, 'A dead letter of mailers for mails/0, offset 2');
+  await inspect(tab, 'letter');
 });

@@ -26,6 +26,7 @@ export const CHARTS = {
   records: { title: 'Records per second', metrics: { produced_records: 'Produced', consumed_records: 'Consumed' }, format: short, units: [1] },
   lag: { title: 'Lag in time', metrics: { lag_seconds: 'Oldest unread' }, format: (seconds) => duration(seconds * 1000), units: [1, 60, 3600, 86400] },
   lagRecords: { title: 'Lag in records', metrics: { lag_records: 'Unread' }, format: short, units: [1] },
+  jobs: { title: 'Jobs per second', metrics: { accepted: 'Accepted', retried: 'Retried', given_up: 'Given up' }, format: short, units: [1] },
 };
 
 /** @param {number} most @param {number[]} units */
@@ -100,7 +101,7 @@ function Chart({ kind, history, marks, byName, cursor, setCursor }) {
         ${shownMarks.map((it) => html`<i class="event" style=${{ left: left(Math.min(it.at, last)) }}></i>`)}
         <svg viewBox="0 0 ${WIDTH} ${HEIGHT}" preserveAspectRatio="none">${lines.map((it, colour) => plotted(it.values, top, colour)).reverse()}</svg>
         ${cursor != null && html`<i class="cursor" style=${{ left: left(at) }}></i>`}
-        ${isEmpty && html`<p class="muted">${lines.length ? 'No samples in this range yet' : 'No group reads this topic'}</p>`}
+        ${isEmpty && html`<p class="muted">${lines.length || !byName ? 'No samples in this range yet' : 'No group reads this topic'}</p>`}
       </div>
       <div class="times" aria-hidden="true">${[0, 1, 2, 3].map((part) => html`<span>${clock(timeAt((part * last) / 3)).slice(0, 5)}</span>`)}</div>
     </div>

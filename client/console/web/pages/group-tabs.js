@@ -26,6 +26,8 @@ const TONES = { urgent: 'critical', warning: 'warning' };
 const OWNER = { label: 'Owner', cell: (row) => (row.member ? html`<span title=${row.member}>${name(row.client_id ?? row.member)}</span>` : none('no owner')) };
 /** @type {Columns<LagRow>} */
 const UNFINISHED = SHARE_COUNTS.map(([key, label]) => ({ label, kind: 'number', cell: (row) => known(row[key]) }));
+/** @type {Columns<LagRow>[0]} */
+const GIVEN_UP = { label: 'Given up', kind: 'number', cell: (row) => known(row.given_up) };
 
 /** @param {LagRow} row */
 function readPart({ log_start: start, log_end: end, lag }) {
@@ -50,6 +52,7 @@ export function Partitions({ group }) {
     ...(group.is_share ? UNFINISHED : []),
     { label: 'Lag in records', sort: '-lag', kind: 'number', cell: (it) => known(it.lag, count, group.compacted_topics.includes(it.topic) ? '≤' : '') },
     { label: 'Lag in time', sort: '-lag_ms', kind: 'number', cell: (it) => known(it.lag_ms, duration) },
+    ...(group.is_share ? [GIVEN_UP] : []),
     { label: 'Time to loss', kind: 'number', cell: (it) => timeToLoss({ ...it, unknown_partitions: Number(it.lag == null) }) },
   ];
   const whyEmpty = group.sum?.hidden_partitions ? 'You may describe none of the topics that the group reads.' : 'The group owns no partition, and has committed no offset.';

@@ -12,14 +12,15 @@ import { html } from '../html.js';
 import { usePoll } from '../poll.js';
 import { go, href } from '../router.js';
 import { notify } from '../site.js';
+import { FailedJobs } from './failed-jobs.js';
 import { Events, Members, OffsetHistory, Partitions } from './group-tabs.js';
 import { groupState, lagInRecords, lagInTime, timeToLoss } from './groups.js';
 import { ResetOffsets } from './reset.js';
-import { DeadLetters, shareStats } from './share-group.js';
+import { DeadLetters, letterTopic, outcomeStats, shareStats } from './share-group.js';
 
 const TABS = { partitions: 'Partitions', members: 'Members', events: 'Events', history: 'Offset history' };
-const SHARE_TABS = { ...TABS, settings: 'Settings' };
-const TAB_COMMANDS = { partitions: 'group lag', members: 'group members', events: 'group explain', history: 'group history', settings: 'group describe' };
+const SHARE_TABS = { ...TABS, failed: 'Failed jobs', settings: 'Settings' };
+const TAB_COMMANDS = { partitions: 'group lag', members: 'group members', events: 'group explain', history: 'group history', failed: 'group failed', settings: 'group describe' };
 
 /** @param {{ group: Group }} props */
 function HoldRetention({ group }) {
@@ -45,12 +46,12 @@ const DeleteGroup = ({ group }) => html`<${ChangeDialog} title="Delete group" ve
   <${Banner} tone="critical">This deletes the committed offsets of ${name(group)} and their history. It cannot be undone.<//>
 <//>`;
 
-/** Marks the rebalances and the resets. @param {{ group: string }} props */
-function LagCharts({ group }) {
+/** Marks the rebalances and the resets. @param {{ group: string, isShare: boolean }} props */
+function LagCharts({ group, isShare }) {
   /** @type {import('../poll.js').Polled<Explanation>} */
   const { data } = usePoll('group/explain', { group }, 10000);
   const marks = data?.rounds.map((it) => ({ time_ms: it.time_ms, label: it.triggers.some(({ text }) => /\b(reset|restored)\b/.test(text)) ? 'Reset' : 'Rebalance' }));
-  return html`<${Charts} group=${group} kinds=${[CHARTS.lag, CHARTS.lagRecords]} marks=${marks} />`;
+  return html`<${Charts} group=${group} kinds=${[CHARTS.lag, CHARTS.lagRecords, ...(isShare ? [CHARTS.jobs] : [])]} marks=${marks} />`;
 }
 
 /** @param {Group} group @returns {[string, View][]} */
@@ -90,14 +91,15 @@ export default function GroupPage({ subject }) {
       <${Action} kind="primary" refusal=${refusal('read') ?? noOffsets} dialog=${html`<${ResetOffsets} group=${group} />`}>Reset offsets<//>`}
   <//>`;
   if (!group) return html`${head}<${Pending} error=${error} />`;
-  const Tab = { partitions: Partitions, members: Members, events: Events, history: OffsetHistory, settings: null }[tab];
+  const Tab = { partitions: Partitions, members: Members, events: Events, history: OffsetHistory, failed: FailedJobs, settings: null }[tab];
   return html`${head}
     ${isLagHidden && html`<${Banner} tone="note">The group reads topics that you may not describe, so their offsets and lag are unknown.<//>`}
     <${Stats} items=${statsOf(group)} />
+    ${group.is_share && html`<${Stats} items=${outcomeStats(group)} />`}
     ${settings.data && html`<${DeadLetters} group=${subject} settings=${settings.data} refusal=${refusal('read')} />`}
-    ${(group.type === 'consumer' || group.is_share) && html`<${LagCharts} group=${subject} />`}
+    ${(group.type === 'consumer' || group.is_share) && html`<${LagCharts} group=${subject} isShare=${group.is_share} />`}
     <${Tabs} tabs=${tabs} />
     ${Tab
-      ? html`<${Tab} group=${group} refusal=${refusal('read')} />`
+      ? html`<${Tab} group=${group} keepsNoLetters=${Boolean(settings.data && !letterTopic(settings.data))} refusal=${refusal('read')} />`
       : html`<${Card}><${SettingsTable} polled=${settings} kind="group" owner=${subject} refusal=${refusal('alter-configs')} /><//>`}`;
 }

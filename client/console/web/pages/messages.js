@@ -9,7 +9,7 @@ import { html } from '../html.js';
 import { hrefWith, route } from '../router.js';
 import { consumeCommand, exportLink, searchRequest } from '../search.js';
 import { site } from '../site.js';
-import { RecordDialog, preview, schemaLink } from './record.js';
+import { RecordDialog, lacksCopy, preview, schemaLink, valuePreview } from './record.js';
 import { SearchForm } from './search-form.js';
 import { isCompacted } from './topics.js';
 
@@ -93,12 +93,12 @@ const columnsOf = (fields, hasSchemas) => [
   { label: 'Time', cell: (row) => html`<span class="muted">${timestamp(row.timestamp)}</span>` },
   { label: 'Partition', kind: 'number', cell: (row) => row.partition },
   { label: 'Offset', kind: 'number', cell: (row) => html`<a href=${recordLink(row)}>${count(row.offset)}</a>` },
-  { label: 'Key', cell: (row) => html`<div class="preview key">${preview(row.key, 'no key')}</div>` },
+  { label: 'Key', cell: (row) => html`<div class="preview key">${preview(row.key, lacksCopy(row) ? 'not copied' : 'no key')}</div>` },
   ...fields.map((field, at) => ({
     label: visible(field),
     cell: (/** @type {LogRecord} */ { cells }) => (cells[at] ? html`<div class="preview key">${preview(cells[at], '')}</div>` : none()),
   })),
-  { label: 'Value', kind: 'wide', cell: (row) => html`<a class="preview" tabindex="-1" href=${recordLink(row)}>${preview(row.value, 'tombstone')}</a>` },
+  { label: 'Value', kind: 'wide', cell: (row) => html`<a class="preview" tabindex="-1" href=${recordLink(row)}>${valuePreview(row)}</a>` },
   ...(hasSchemas ? [{ label: 'Schema', cell: (/** @type {LogRecord} */ row) => html`<div class="clipped">${schemaLink(row.value) ?? none()}</div>` }] : []),
 ];
 

@@ -4,7 +4,7 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { asApiError, get } from '../api.js';
 import { command } from '../command.js';
-import { Banner, Button, CopyCommand, Pending, Switch, badge, copy, marked, name } from '../components/basics.js';
+import { Banner, Button, CopyCommand, Pending, Switch, badge, copy, groupLink, marked, name } from '../components/basics.js';
 import { Dialog } from '../components/dialog.js';
 import { bytes, bytesOf, count, hex, plural, timestamp } from '../format.js';
 import { html } from '../html.js';
@@ -27,6 +27,25 @@ export function preview(part, absent, length = PREVIEW_LENGTH) {
   const shown = /^\s*[{[]/.test(start) ? coloured(start, marked) : marked(start);
   const kind = part.problem ? html`<span class="badge warning" title=${part.problem}>not decoded</span>` : part.text == null && badge('binary');
   return html`${kind}${part.truncated && badge(bytes(part.size))}<bdi>${shown}</bdi>${(part.truncated || start !== text) && '…'}`;
+}
+
+/** @param {DeadLetter} letter */
+export const originalName = ({ topic, partition, offset }) => html`${name(topic)}/${partition}, offset ${count(offset)}`;
+
+/** @param {DeadLetter} letter */
+export const originalLink = (letter) => html`<a href=${href('topic', { name: letter.topic, record: `${letter.partition}:${letter.offset}` })}>${originalName(letter)}</a>`;
+
+/** @param {DeadLetter} letter */
+const fate = ({ cause, attempts }) => `${cause}${attempts == null ? '' : ` (${plural(attempts, 'attempt')})`}`;
+
+/** A letter without a copy says nothing of its original's key and value. @param {LogRecord} record */
+export const lacksCopy = (record) => record.is_letter && !record.key && !record.value && !record.letter?.has_copy;
+
+/** A record's value in one line. A dead letter first says what it stands for. @param {LogRecord} record */
+export function valuePreview(record) {
+  const value = !lacksCopy(record) && preview(record.value, 'tombstone');
+  const { letter } = record;
+  return record.is_letter ? html`${badge('dead letter')}${letter && html`${originalName(letter)}: ${fate(letter)} `}${value}` : value;
 }
 
 /** Names the schema by which a part was decoded. @param {Part} part */
@@ -112,8 +131,9 @@ export function RecordDialog({ topic, at, refusal }) {
   return html`<${Dialog} title=${html`${name(`${topic}/${partition}`)}, offset ${count(Number(offset))}`} kind="large" onClose=${close}>
     <div class="body record">${!record ? html`<${Pending} error=${error} />` : html`
       <p class="muted">${timestamp(record.timestamp)} · timestamp ${record.timestamp}</p>
-      <${Content} label="Key" part=${record.key} absent="no key" file="${file}.key" />
-      <${Content} label="Value" part=${record.value} absent="tombstone" file="${file}.value" />
+      ${record.letter && html`<${Banner} tone="note">A dead letter of ${groupLink(record.letter.group)} for ${originalLink(record.letter)}: ${fate(record.letter)}.<//>`}
+      <${Content} label="Key" part=${record.key} absent=${lacksCopy(record) ? 'not copied' : 'no key'} file="${file}.key" />
+      <${Content} label="Value" part=${record.value} absent=${lacksCopy(record) ? 'not copied' : 'tombstone'} file="${file}.value" />
       ${record.header_count > 0 && html`<section>
         <header><h3>Headers</h3>${record.header_count > MOST_HEADERS && html`<span class="muted">the first ${count(MOST_HEADERS)} of ${count(record.header_count)}</span>`}</header>
         <dl class="headers">${record.headers.slice(0, MOST_HEADERS).map((it) => html`

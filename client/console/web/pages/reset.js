@@ -33,9 +33,11 @@ function usePreview(route, body) {
 }
 
 /** @param {OffsetMove} move */
-function effect({ error, skipped, replayed, adjusted }) {
+function effect({ error, skipped, replayed, adjusted, is_counted: isCounted }) {
   if (error) return state('critical', name(error));
-  const main = skipped ? state('warning', `Skips ${plural(skipped, 'record')}`) : replayed ? `Replays ${plural(replayed, 'record')}` : html`<span class="muted">No change</span>`;
+  if (!isCounted) return html`${state('unknown', 'Unknown')}<small>${name(adjusted ?? '')}</small>`;
+  const skips = `Skips ${plural(skipped, 'record')}${replayed ? `, replays ${count(replayed)}` : ''}`;
+  const main = skipped ? state('warning', skips) : replayed ? `Replays ${plural(replayed, 'record')}` : html`<span class="muted">No change</span>`;
   return html`${main}${adjusted && html`<small>${name(adjusted)}</small>`}`;
 }
 
@@ -56,7 +58,7 @@ function Moves({ moves, after = (it) => offset(it.after) }) {
     { label: 'Effect', kind: 'wide', cell: effect },
   ];
   return html`<div class="limited framed"><${Table} label="Offsets" columns=${columns} rows=${moves.slice(0, MOST_ROWS)} id=${idOf} /></div>
-    <p class="muted">In ${plural(moves.length, 'partition')}: ${plural(sum(moves, 'replayed'), 'record')} replayed, ${count(sum(moves, 'skipped'))} skipped.</p>`;
+    ${moves.every((move) => move.is_counted) && html`<p class="muted">In ${plural(moves.length, 'partition')}: ${plural(sum(moves, 'replayed'), 'record')} replayed, ${count(sum(moves, 'skipped'))} skipped.</p>`}`;
 }
 
 /** @param {Group} group */
@@ -69,6 +71,7 @@ function Preview({ group, preview, after }) {
   }
   return html`${group.is_share && html`<${Banner} tone="warning">
       A share group gets every record from the new offsets on, also accepted ones. It forgets its locks, its delivery counts and the dead letters that wait.
+      <p>To skip one job and repeat none, use <code>waymark group give-up</code>.</p>
     <//>`}
     <div class="row"><h3>Preview</h3><${Button} kind="quiet" onClick=${preview.again}>Preview again<//></div>
     ${preview.plan ? html`<${Moves} moves=${preview.plan.moves} after=${after} />` : html`<${Pending} error=${preview.error} />`}`;
