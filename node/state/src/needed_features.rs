@@ -143,6 +143,7 @@ impl CatalogCommand {
             Self::Audited(record, _) if !record.whole_change.is_empty() => {
                 return Some(Feature::Teams);
             }
+            Self::AuditedFairly(_, inner) => return inner.feature().max(Some(Feature::Allowances)),
             Self::Schema(_) => return Some(Feature::Schemas),
             Self::Mirror { .. } => return Some(Feature::Mirror),
             Self::ScatterSlots => return Some(Feature::ScatteredSlots),

@@ -295,8 +295,11 @@ impl ShardState {
             return Reply::Refused(Refusal::Misplaced("only shard 0 has a catalog"));
         };
         let before = catalog.metadata_version();
+        let had_audit_topic = catalog.access.audit_topic.is_some();
+        let is_fair = matches!(command, CatalogCommand::AuditedFairly(..));
         let (record, command) = match command {
-            CatalogCommand::Audited(record, command) => (Some(record), *command),
+            CatalogCommand::Audited(record, command)
+            | CatalogCommand::AuditedFairly(record, command) => (Some(record), *command),
             plain => (None, plain),
         };
         let goes = match &command {
@@ -319,7 +322,11 @@ impl ShardState {
             self.deleted.record(topic, at.index);
         }
         if catalog.metadata_version() != before {
-            record.into_iter().for_each(|record| catalog.record(record));
+            match record {
+                Some(record) if is_fair => catalog.access.record_fairly(record, had_audit_topic),
+                Some(record) => catalog.access.record(record),
+                None => {}
+            }
             effects.push(Effect::CatalogChanged);
         }
         reply

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use waymark_macros::boxed;
 use waymark_node_consensus::{ProposeError, StatusRequest};
 use waymark_node_state::catalog::{Catalog, TopicPhase};
-use waymark_node_state::{CatalogCommand, Command, Refusal, Reply};
+use waymark_node_state::{CatalogCommand, Command, Feature, Refusal, Reply};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, ShardId, TopicId};
 
@@ -52,6 +52,12 @@ impl BrokerCore {
                 | CatalogCommand::Mirror { .. }
                 | CatalogCommand::Topology(_)
         );
+        let command = match command {
+            CatalogCommand::Audited(record, inner) if self.is_active(Feature::Allowances) => {
+                CatalogCommand::AuditedFairly(record, inner)
+            }
+            other => other,
+        };
         let committed = loop {
             let command = Command::Catalog(command.clone());
             match self.consensus.propose_anywhere(ShardId::CATALOG, command, deadline).await {

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use super::{AccessRow, AccessState, AuditRecord, HISTORY};
+use super::{
+    AccessRow, AccessState, AuditRecord, AuditTopic, HISTORY, HistoryBatch, HistoryPosition,
+};
 
 /// The longest action, in bytes.
 const LONGEST_ACTION: usize = 32;
@@ -46,19 +48,20 @@ impl AccessState {
         most_frequent(actions).map(|(_, first)| first)
     }
 
-    /// Returns the number of the oldest change that [`Self::record_fairly`] would keep.
-    pub(crate) fn oldest_lasting(&self) -> Option<u64> {
-        let displaced = self.next_displaced();
-        self.history.keys().copied().find(|number| Some(*number) != displaced)
-    }
-
-    /// Appends a record to the history, at the cost of the busiest principal.
-    pub(crate) fn record_fairly(&mut self, record: AuditRecord) {
+    /// Appends a record to the history, at the cost of the busiest principal. If its change has
+    /// created the audit topic, the copy begins with the oldest change that stays.
+    pub(crate) fn record_fairly(&mut self, record: AuditRecord, had_audit_topic: bool) {
         if let Some(number) = self.next_displaced() {
             self.history.remove(&number);
             self.dirty.insert(AccessRow::Record(number));
         }
         self.record(record);
+        if !had_audit_topic && let Some(topic) = self.audit_topic {
+            let number = self.history.keys().next().copied().unwrap_or(1);
+            let start = HistoryPosition { number, part: 0 };
+            let batch = HistoryBatch { offset: 0, from: start, to: start };
+            self.set_audit_topic(Some(AuditTopic { batch, ..topic }));
+        }
     }
 }
 

@@ -6,11 +6,8 @@ use waymark_proto::ids::TopicId;
 
 use super::Catalog;
 use super::topics::TopicSpec;
-use crate::access::{
-    AUDIT_TOPIC, AuditRecord, AuditTopic, AuditTopicChange, HistoryBatch, HistoryPosition,
-};
+use crate::access::{AUDIT_TOPIC, AuditTopic, AuditTopicChange, HistoryBatch, HistoryPosition};
 use crate::command::CatalogCommand;
-use crate::feature::Feature;
 use crate::reply::{Refusal, Reply};
 use crate::topic_config::KeySet;
 
@@ -28,15 +25,6 @@ fn refuse(why: impl std::fmt::Display) -> Result<(), Refusal> {
 }
 
 impl Catalog {
-    /// Appends a record to the history. The feature's activation is an entry of the same log, so
-    /// all replicas change their rule at one index, and earlier entries keep their effect.
-    pub(crate) fn record(&mut self, record: AuditRecord) {
-        match self.features.contains(Feature::Allowances) {
-            true => self.access.record_fairly(record),
-            false => self.access.record(record),
-        }
-    }
-
     pub(super) fn change_audit_topic(
         &mut self,
         change: AuditTopicChange,
@@ -92,10 +80,7 @@ impl Catalog {
         let spec = TopicSpec { name, partitions: 2, replication, configs, keys, time_ms };
         self.create_topic(id, spec, None)?;
         let next = self.access.version() + 1;
-        let number = match self.features.contains(Feature::Allowances) {
-            true => self.access.oldest_lasting().unwrap_or(next),
-            false => next.saturating_sub(crate::access::HISTORY as u64) + 1,
-        };
+        let number = next.saturating_sub(crate::access::HISTORY as u64) + 1;
         let start = HistoryPosition { number, part: 0 };
         let batch = HistoryBatch { offset: 0, from: start, to: start };
         Ok(AuditTopic { id, last_to_copy: None, batch })

@@ -126,6 +126,8 @@ impl Default for Catalog {
     }
 }
 
+const SECOND_RECORD: Refusal = Refusal::Misplaced("a change has one record");
+
 impl Catalog {
     pub(super) fn apply(&mut self, command: CatalogCommand) -> Result<Reply, Refusal> {
         if let CatalogCommand::BootstrapCluster { cluster, producer_salt, nodes } = command {
@@ -183,7 +185,7 @@ impl Catalog {
             CatalogCommand::AlterGroup { group, ops } => self.alter_group(group, ops),
             CatalogCommand::ClaimBucket { claim, is_forced } => Ok(self.claim(claim, is_forced)),
             CatalogCommand::Topology(change) => self.change_topology(change),
-            CatalogCommand::Audited(..) => Err(Refusal::Misplaced("a change has one record")),
+            CatalogCommand::Audited(..) | CatalogCommand::AuditedFairly(..) => Err(SECOND_RECORD),
             CatalogCommand::ActivateFeatures { features } => Ok(self.activate(features)),
             CatalogCommand::AllocateProducerIds { count, .. } => self.allocate_producer_ids(count),
         }

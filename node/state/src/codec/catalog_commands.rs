@@ -68,15 +68,16 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
         CatalogCommand::AlterGroup { group, ops } => super::share::stored_alter_group(group, ops),
         CatalogCommand::Schema(entry) => Kind::Schema(schemas::stored_entry(entry)),
         CatalogCommand::AuditTopic(change) => super::audit_topic::stored_change(*change),
-        CatalogCommand::Audited(record, command) => stored_audited(record, command),
+        CatalogCommand::Audited(record, command) => Kind::Audited(audited(record, command)),
+        CatalogCommand::AuditedFairly(record, inner) => Kind::AuditedFairly(audited(record, inner)),
         CatalogCommand::CreateTopic { .. } => stored_create(command)?,
         CatalogCommand::AlterTopic { .. } => stored_alter(command)?,
     })
 }
 
-fn stored_audited(record: &AuditRecord, command: &CatalogCommand) -> Kind {
+fn audited(record: &AuditRecord, command: &CatalogCommand) -> Box<stored::AuditedEntry> {
     let command = Some(Box::new(stored::StoredCommand { kind: to_stored(command) }));
-    Kind::Audited(Box::new(stored::AuditedEntry { record: Some(stored_record(record)), command }))
+    Box::new(stored::AuditedEntry { record: Some(stored_record(record)), command })
 }
 
 fn stored_new_shard(replicas: &[ReplicaId], initializer: NodeId) -> stored::StoredShard {
@@ -309,7 +310,7 @@ impl fmt::Display for CatalogCommand {
             Self::Access(_) => f.write_str("change ACLs, a user or a quota"),
             Self::Topology(_) => f.write_str("change the nodes or the homes of replicas"),
             Self::AuditTopic(_) => f.write_str("change the state of the audit topic"),
-            Self::Audited(_, command) => command.fmt(f),
+            Self::Audited(_, command) | Self::AuditedFairly(_, command) => command.fmt(f),
             Self::AllocateProducerIds { node, count } => {
                 write!(f, "give node {node} {count} producer ids")
             }

@@ -205,7 +205,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         | Kind::ReplicaReplaced(_) | Kind::AllocateProducerIds(_) | Kind::Access(_)
         | Kind::Topology(_) | Kind::Audited(_) | Kind::AlterGroup(_) | Kind::ActivateFeatures(_)
         | Kind::CreateTopicWithTiering(_) | Kind::AlterTopicWithTiering(_) | Kind::ClaimBucket(_)
-        | Kind::AuditTopic(_)
+        | Kind::AuditTopic(_) | Kind::AuditedFairly(_)
         => from_catalog_kind(kind).map(Command::Catalog),
     }
 }
@@ -249,17 +249,21 @@ fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
         Kind::AllocateProducerIds(it) => catalog_commands::allocate_producer_ids(it),
         Kind::Access(it) => Catalog::Access(access::change(it)?),
         Kind::Topology(it) => Catalog::Topology(topology::change(it)?),
-        Kind::Audited(it) => audited(*it)?,
+        Kind::Audited(entry) => audited(*entry, Catalog::Audited)?,
+        Kind::AuditedFairly(entry) => audited(*entry, Catalog::AuditedFairly)?,
         Kind::ActivateFeatures(it) => catalog_commands::activate_features(it)?,
         _ => return Err(DecodeError::Missing("command of the catalog")),
     })
 }
 
-fn audited(entry: AuditedEntry) -> Result<CatalogCommand, DecodeError> {
+fn audited(
+    entry: AuditedEntry,
+    variant: fn(crate::access::AuditRecord, Box<CatalogCommand>) -> CatalogCommand,
+) -> Result<CatalogCommand, DecodeError> {
     let record = access::record(entry.record.unwrap_or_default());
     let kind = entry.command.and_then(|command| command.kind);
     let command = from_catalog_kind(kind.ok_or(DecodeError::Missing("command"))?)?;
-    Ok(CatalogCommand::Audited(record, Box::new(command)))
+    Ok(variant(record, Box::new(command)))
 }
 
 /// Formats the kind and size of the command for logs, never records, keys or application text.

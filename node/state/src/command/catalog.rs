@@ -183,6 +183,8 @@ pub enum CatalogCommand {
     Topology(TopologyChange),
     /// Apply another command and, if it changes anything, add a record to the history.
     Audited(AuditRecord, Box<CatalogCommand>),
+    /// The same, but a full history drops a change of its busiest principal, not its oldest.
+    AuditedFairly(AuditRecord, Box<CatalogCommand>),
     /// Allocate a range of producer ids to a node.
     AllocateProducerIds {
         /// The requesting node.

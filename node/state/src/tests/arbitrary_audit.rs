@@ -27,8 +27,9 @@ pub(super) fn command() -> impl Strategy<Value = CatalogCommand> {
         2 => (any_topic(), batch(), batch())
             .prop_map(|(topic, after, batch)| AuditTopicChange::FixBatch { topic, after, batch }),
     ];
-    (change, "[a]?").prop_map(|(change, whole_change)| {
+    (change, "[a]?", any::<bool>()).prop_map(|(change, whole_change, is_fair)| {
         let record = AuditRecord { whole_change, ..AuditRecord::default() };
-        CatalogCommand::Audited(record, Box::new(CatalogCommand::AuditTopic(change)))
+        let audited = if is_fair { CatalogCommand::AuditedFairly } else { CatalogCommand::Audited };
+        audited(record, Box::new(CatalogCommand::AuditTopic(change)))
     })
 }

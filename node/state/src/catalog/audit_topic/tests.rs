@@ -5,6 +5,7 @@ use waymark_proto::ids::ShardId;
 use super::*;
 use crate::access::{AccessState, AuditRecord, HISTORY, audit_topic_id, is_audit_topic_id};
 use crate::command::Command;
+use crate::feature::Feature;
 use crate::shard::{EntryAt, ShardState};
 use crate::tests::arbitrary::{bootstrap, create, pool, topic};
 
@@ -188,28 +189,30 @@ fn the_copy_of_a_full_history_begins_with_its_oldest_change() {
 }
 
 #[test]
-fn a_flood_displaces_only_its_own_kind_from_the_history_once_the_feature_is_active() {
-    let oldest = |active: Option<Feature>| {
+fn a_flood_displaces_only_its_own_kind_from_the_history_but_older_entries_keep_their_effect() {
+    let oldest = |audited: fn(AuditRecord, Box<CatalogCommand>) -> CatalogCommand| {
         let mut cluster = AuditedCatalog::new();
-        let features = active.into_iter().collect();
+        let features = [Feature::Allowances].into_iter().collect();
         cluster.plain(CatalogCommand::ActivateFeatures { features }).unwrap();
         let rare = [("ann", "alter topic a"), ("bob", "delete topic b")];
         let flood = std::iter::repeat_n(("bob", "alter topic c"), HISTORY + 5);
-        for (principal, change) in rare.into_iter().chain(flood) {
+        for (value, (principal, change)) in rare.into_iter().chain(flood).enumerate() {
             let record = AuditRecord {
                 principal: principal.to_owned(),
                 change: change.to_owned(),
                 ..AuditRecord::default()
             };
-            cluster.0.catalog.as_mut().unwrap().record(record);
+            let ops = vec![("key".to_owned(), Some(value.to_string()))];
+            let command = CatalogCommand::AlterGroup { group: "g".to_owned(), ops };
+            cluster.plain(audited(record, Box::new(command))).unwrap();
         }
-        cluster.change(enable()).unwrap();
+        cluster.plain(audited(AuditRecord::default(), Box::new(enable()))).unwrap();
         let access = cluster.access();
         let numbers = Vec::from_iter(access.history.keys().copied().take(3));
         assert_eq!(access.history.len(), HISTORY);
         assert_eq!(access.audit_topic.unwrap().batch.from.number, numbers[0]);
         numbers
     };
-    assert_eq!(oldest(None), [9, 10, 11]);
-    assert_eq!(oldest(Some(Feature::Allowances)), [1, 2, 11]);
+    assert_eq!(oldest(CatalogCommand::Audited), [9, 10, 11]);
+    assert_eq!(oldest(CatalogCommand::AuditedFairly), [1, 2, 11]);
 }
