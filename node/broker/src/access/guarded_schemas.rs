@@ -38,6 +38,11 @@ impl Guard {
             .ok_or_else(|| failure(FailureCode::Unsupported, "this node has no schema registry"))
     }
 
+    /// Whoever may import can choose any id, so an import's ids need no protection from it.
+    fn may_import(&self) -> Result<bool, Failure> {
+        self.may(Alter, Resource::CLUSTER)
+    }
+
     fn may_read_schema(&self, key: SchemaKey) -> Result<bool, Failure> {
         if self.is_exempt {
             return Ok(true);
@@ -240,7 +245,7 @@ impl Guard {
     ) -> Result<Vec<String>, Failure> {
         self.check(Describe, topic_of(subject))?;
         self.check_references(schema, deadline).await?;
-        self.registry(None)?.check(subject, schema, scope, deadline).await
+        self.registry(None)?.check(subject, schema, scope, self.may_import()?, deadline).await
     }
 
     /// Returns the version that has a schema, and adds one if there is none.
@@ -256,7 +261,8 @@ impl Guard {
         self.check(Write, topic_of(&request.subject))?;
         self.check_references(&request.schema, deadline).await?;
         let (principal, began_ms) = (self.caller.login.principal(), self.parts().clock.now_ms());
-        let registered = self.registry(None)?.register(request, principal, deadline).await;
+        let registered =
+            self.registry(None)?.register(request, principal, self.may_import()?, deadline).await;
         registered.inspect(|version| self.note_registration(version, began_ms))
     }
 
@@ -305,6 +311,6 @@ impl Guard {
             if is_whole { "the registry".to_owned() } else { format!("subject {subject:?}") };
         let what = format!("give {scope} {}", Vec::from_iter(each).join(" and "));
         let registry = self.registry(Some(&what))?;
-        self.logging(&what, registry.alter(subject, change, deadline)).await
+        self.logging(&what, registry.alter(subject, change, self.may_import()?, deadline)).await
     }
 }

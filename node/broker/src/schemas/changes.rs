@@ -22,7 +22,12 @@ pub struct SettingsChange {
 impl SettingsChange {
     /// Returns the new settings of a subject, or of the registry. Even the old ones get an entry,
     /// which makes a change stale that has timed out and is still on its way.
-    fn applied(self, registry: &SchemaRegistry, subject: &str) -> Result<SubjectSettings, Failure> {
+    fn applied(
+        self,
+        registry: &SchemaRegistry,
+        subject: &str,
+        may_import: bool,
+    ) -> Result<SubjectSettings, Failure> {
         let own = registry.subject(subject).map(|own| own.settings).unwrap_or_default();
         let old = if subject.is_empty() { registry.settings() } else { own };
         let compatibility = self.compatibility.unwrap_or(old.compatibility);
@@ -34,10 +39,10 @@ impl SettingsChange {
         let opens_subject = !subject.is_empty()
             && new.mode != old.mode
             && new.mode == Some(RegistryMode::ReadWrite);
-        if opens_subject && registry.settings().mode == Some(RegistryMode::Import) {
+        if opens_subject && !may_import && registry.settings().mode == Some(RegistryMode::Import) {
             return Err(NotPermitted.because(
                 "the registry is in the mode IMPORT, and a subject in READWRITE could take an id \
-                 that the import needs: finish the import first, or unset the subject's mode",
+                 that the import needs: wait for its end, or ask an administrator",
             ));
         }
         let mut scope =
@@ -101,11 +106,12 @@ impl Schemas {
         &self,
         subject: &str,
         change: SettingsChange,
+        may_import: bool,
         deadline: Instant,
     ) -> Result<(), Failure> {
         let max_bytes = self.0.core.options.registry.max_bytes.0;
         let plan = |registry: &SchemaRegistry| {
-            let new = change.applied(registry, subject)?;
+            let new = change.applied(registry, subject, may_import)?;
             let adds_row = !subject.is_empty() && registry.subject(subject).is_none();
             if adds_row && registry.bytes() >= max_bytes {
                 return Err(TooLarge.because("the registry is full: raise registry.max_bytes"));

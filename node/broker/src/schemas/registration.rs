@@ -94,19 +94,20 @@ fn resolve(
     Ok((ids, dependencies(registry, &schema.references)))
 }
 
-/// Also refuses a new id during an import to a subject that was `READWRITE` before. The entry names
-/// the revision of the registry's settings, so an import that begins later makes it stale.
+/// Also keeps the ids of an import from an owner whose subject was `READWRITE` before. The entry
+/// names the revision of the registry's settings, so an import that begins later makes it stale.
 fn check_change(
     registry: &SchemaRegistry,
     subject: &str,
     change: &SchemaChange,
+    may_import: bool,
 ) -> Result<(), Failure> {
     registry.check(subject, change)?;
     let takes_id = matches!(change, SchemaChange::Register(new) if new.imported.is_none());
-    if takes_id && registry.settings().mode == Some(RegistryMode::Import) {
+    if takes_id && !may_import && registry.settings().mode == Some(RegistryMode::Import) {
         return Err(NotPermitted.because(
             "the registry is in the mode IMPORT, and a new schema could take an id that the \
-             import needs: finish the import first",
+             import needs: wait for its end, or ask an administrator to register the schema",
         ));
     }
     Ok(())
@@ -212,6 +213,7 @@ impl Schemas {
         subject: &str,
         schema: &SchemaDefinition,
         scope: CheckScope,
+        may_import: bool,
         deadline: Instant,
     ) -> Result<Vec<String>, Failure> {
         let offered = self.offered(subject, schema, deadline).await?;
@@ -230,7 +232,8 @@ impl Schemas {
         let mut found = self.incompatibilities_by_level(&offered, deadline).await?;
         if scope == CheckScope::Registration {
             let change = SchemaChange::Register(self.new_version(&offered, ""));
-            let refusal = self.read(|registry| check_change(registry, subject, &change))?.err();
+            let refusal =
+                self.read(|registry| check_change(registry, subject, &change, may_import))?.err();
             found.extend(refusal.map(|refusal| refusal.message.clone()));
         }
         Ok(found)
@@ -286,6 +289,7 @@ impl Schemas {
         &self,
         request: &NewSchema,
         author: &str,
+        may_import: bool,
         deadline: Instant,
     ) -> Result<SubjectVersion, Failure> {
         let (subject, imported) = (&request.subject, request.imported);
@@ -303,7 +307,7 @@ impl Schemas {
             {
                 return Ok(version.clone());
             }
-            let entry = self.entry_for(request, offered, author, deadline).await?;
+            let entry = self.entry_for(request, offered, author, may_import, deadline).await?;
             match self.propose(entry, deadline).await {
                 Ok(true) => {
                     let view = self.read(|registry| SubjectView::of(registry, subject))?;
@@ -326,6 +330,7 @@ impl Schemas {
         request: &NewSchema,
         offered: OfferedSchema,
         author: &str,
+        may_import: bool,
         deadline: Instant,
     ) -> Result<SchemaEntry, Failure> {
         let subject = request.subject.clone();
@@ -335,7 +340,7 @@ impl Schemas {
             Arc::make_mut(&mut new.schema).guid = guid;
         }
         let change = SchemaChange::Register(new);
-        self.read(|registry| check_change(registry, &subject, &change))??;
+        self.read(|registry| check_change(registry, &subject, &change, may_import))??;
         let last = offered.subject.versions.last().map_or(0, |last| last.number);
         if request.expected_number.is_some_and(|number| number - 1 != last) {
             let why = format!("Version is not one more than previous version, which is {last}");

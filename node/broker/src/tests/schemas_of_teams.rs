@@ -43,7 +43,7 @@ async fn set_mode(guard: &Guard, subject: &str, mode: RegistryMode) -> Result<()
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_subject_takes_an_id_during_an_import_whenever_its_mode_was_set() {
+async fn only_an_administrator_takes_an_id_during_an_import_whenever_the_mode_was_set() {
     let node = node_with_owner().await;
     let owner = node.guard("User:ann");
     set_mode(&owner, "orders-key", RegistryMode::ReadWrite).await.unwrap();
@@ -51,6 +51,8 @@ async fn no_subject_takes_an_id_during_an_import_whenever_its_mode_was_set() {
     let late = set_mode(&owner, "orders-value", RegistryMode::ReadWrite).await.unwrap_err();
     let early = register(&owner, "orders-key", FIXED, Vec::new()).await.unwrap_err();
     assert_eq!([late.code, early.code], [FailureCode::PolicyViolation; 2]);
+    set_mode(&node.admin(), "urgent-value", RegistryMode::ReadWrite).await.unwrap();
+    register(&node.admin(), "urgent-value", r#""int""#, Vec::new()).await.unwrap();
     set_mode(&node.admin(), "", RegistryMode::ReadWrite).await.unwrap();
     assert!(register(&owner, "orders-key", FIXED, Vec::new()).await.unwrap() > 100_000);
 }
