@@ -254,6 +254,7 @@ impl RecordLogs for Fake {
             marks: log.marks,
             preferred_replica: None,
             aborted: Vec::new(),
+            hidden: Vec::new(),
             is_blocked: false,
         })
     }
