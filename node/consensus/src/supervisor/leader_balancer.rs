@@ -32,6 +32,10 @@ pub(crate) async fn balance(context: &NodeContext) {
         } else if !is_too_slow(context, context.node) {
             for shard in &shards {
                 move_leader(context, shard).await;
+                // Each move may wait seconds for acknowledgements, and urgent ones wait together.
+                if is_urgent(context) {
+                    break;
+                }
             }
         }
     }
