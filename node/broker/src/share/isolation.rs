@@ -28,6 +28,8 @@ pub(super) fn isolate(core: &Arc<BrokerCore>, leader: &Arc<ShareLeader>, member:
     let member = member.clone();
     tokio::spawn(async move {
         keep_isolated(&core, &leader, &member).await;
+        // An outage ends the isolation early, so the attempt that still runs proves nothing.
+        leader.notice_outage();
         leader.with_locks(|locks, _| locks.isolated = None);
         call_leaders(&core, &member, ShareMemberStep::EndIsolation(leader.key.at)).await;
         drop(turn);
