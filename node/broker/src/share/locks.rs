@@ -160,7 +160,7 @@ impl Locks {
     /// Returns whether a member holds a record, or has abandoned one within a time.
     pub(super) fn is_busy(&self, member: &MemberId, within: Duration) -> bool {
         self.holds_any(member)
-            || self.abandoned_at.get(member).is_some_and(|time| time.elapsed() < within)
+            || self.abandoned_at.get(member).is_some_and(|time| time.elapsed() <= within)
     }
 
     /// Returns whether a change of leader would repeat a delivery.
