@@ -20,6 +20,7 @@
 //! | `admission` | the limit on bytes that wait for the disks |
 //! | `disk_full` | rejecting or delaying records while disks are full |
 //! | `tenants` | the use of tenants, and refusing records beyond their limits |
+//! | `allowances` | each team's part of what all share |
 //! | `topics` | topic lookup and changes, and their propagation to the shards |
 //! | `offsets` | offset lookups and committed offsets |
 //! | `groups` | consumer groups: members, hand-off, history |
@@ -47,6 +48,7 @@
 pub mod access;
 pub mod admin;
 mod admission;
+mod allowances;
 mod backup;
 mod backup_checks;
 mod balance;
@@ -105,6 +107,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+pub use allowances::{AllowanceUse, AllowanceUses, TeamLease};
 pub use balance::MoveStats;
 use batcher::ShardBatcher;
 pub use change_notifier::ChangeNotifier;
@@ -214,6 +217,7 @@ struct BrokerCore {
     shares: share::ShareWork,
     team_mistakes: Mutex<BTreeMap<&'static str, u64>>,
     tenants: tenants::StoredBytes,
+    allowances: allowances::Allowances,
     stats: BrokerStats,
     sampled: Mutex<metric_history::SampledMetrics>,
 }
@@ -268,6 +272,7 @@ impl Broker {
             shares: share::ShareWork::default(),
             team_mistakes: Mutex::default(),
             tenants: tenants::StoredBytes::default(),
+            allowances: allowances::Allowances::default(),
             stats: BrokerStats::default(),
             sampled: Mutex::default(),
         };
@@ -308,6 +313,7 @@ impl Broker {
             Box::pin(backup_checks::run(&self.core)),
             Box::pin(tiering::run(&self.core)),
             Box::pin(tenants::run(&self.core)),
+            Box::pin(allowances::run(&self.core)),
         );
     }
 }

@@ -219,6 +219,7 @@ impl BrokerCore {
         deadline: Instant,
     ) -> Result<Commits, Failure> {
         let shard = self.coordinating(&commit.group)?;
+        self.allowances.admit_commit(&shard, &commit)?;
         commit.commit_time_ms = self.env.clock.now_ms();
         commit.allows_negative &= self.is_active(Feature::KafkaCompatibility);
         let done = shard.propose(Command::CommitOffsets(commit), deadline).await;

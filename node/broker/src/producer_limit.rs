@@ -15,12 +15,12 @@ use super::refusal::failure;
 use super::{BrokerCore, idle_producers};
 
 /// Clients give a batch up after two to five minutes, unless they are told otherwise.
-const LEAST_IDLE_MS: i64 = 15 * 60 * 1_000;
+pub(super) const LEAST_IDLE_MS: i64 = 15 * 60 * 1_000;
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const RETRY_PAUSE_MS: i32 = 1_000;
 
 impl BrokerCore {
-    /// Refuses a producer that is new to a partition while its shard is full.
+    /// Refuses a producer that is new to a partition while its shard or its team is full.
     pub(super) fn check_producer_room(
         &self,
         shard: &Shard,
@@ -33,7 +33,7 @@ impl BrokerCore {
                 || state.producer_status(at, producer_id) == Some(ProducerStatus::Known)
         });
         if has_room {
-            return Ok(());
+            return super::allowances::admit_producer(self, shard, at, producer_id);
         }
         let mut refusal = failure(FailureCode::Throttled, explanation(limit));
         refusal.retry_after_ms = RETRY_PAUSE_MS;

@@ -95,6 +95,9 @@ impl KafkaService {
         };
         session.rack = reader_rack(&asked.rack_id);
         session.begin(asked.topics, &asked.forgotten_topics_data);
+        session.count_for_team(|first| {
+            self.guard.fetch_session_lease(from_uuid(first.topic_id), &first.topic)
+        });
         let Round { read, lease, bytes, .. } = self.gather(&mut session, account, limits).await;
         let throttle_ms = self.charge_bytes(Rate::Consume, bytes);
         let mut answer =

@@ -15,6 +15,7 @@ use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use waymark_node_base::mutants;
+use waymark_node_broker::TeamLease;
 
 use super::error_codes::{
     FETCH_SESSION_ID_NOT_FOUND, FETCH_SESSION_TOPIC_ID_ERROR, INVALID_FETCH_SESSION_EPOCH,
@@ -143,6 +144,7 @@ pub(super) struct FetchSession {
     /// The memory that the partitions take, and the permits for it.
     bytes: usize,
     memory: Option<OwnedSemaphorePermit>,
+    of_team: Option<TeamLease>,
 }
 
 impl FetchSession {
@@ -181,6 +183,19 @@ impl FetchSession {
         }
         if self.number != NONE && (self.partitions.len() > PARTITIONS || !self.take_memory()) {
             // End the session, so that the client sends a full request.
+            self.number = NONE;
+        }
+    }
+
+    /// Ends the session if it does not fit the allowance of its team, which `lease` finds by the
+    /// first partition. A session with more than the average memory counts as several.
+    pub(super) fn count_for_team(&mut self, lease: impl FnOnce(&PartitionName) -> TeamLease) {
+        let Some(first) = self.partitions.first().filter(|_| self.number != NONE) else { return };
+        let of_team = self.of_team.get_or_insert_with(|| lease(&first.name));
+        let sessions = self.bytes.div_ceil((MEMORY_KIB << 10) / SESSIONS);
+        if of_team.hold(sessions as u64).is_none() {
+            // At once, because the request may still wait long for records.
+            (self.of_team, self._permit, self.memory) = (None, None, None);
             self.number = NONE;
         }
     }

@@ -120,6 +120,7 @@ impl AccessChange {
         match self {
             Self::Acls { add, .. } if !add.iter().any(Acl::is_for_teams) => Feature::AccessControl,
             Self::User { .. } | Self::Quota { .. } => Feature::AccessControl,
+            Self::Allowances(_) => Feature::Allowances,
             _ => Feature::Teams,
         }
     }

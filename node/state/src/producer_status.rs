@@ -30,6 +30,13 @@ impl ShardState {
         })
     }
 
+    /// Returns when a producer last appended to a partition, Unix ms, unless it has expired.
+    #[must_use]
+    pub fn last_append_ms(&self, at: TopicPartition, producer_id: i64) -> Option<i64> {
+        let producer = self.partitions.by_id.get(&at)?.producers.get(&producer_id)?;
+        (!producer.expired).then_some(producer.last_append_ms)
+    }
+
     /// Returns the number of pairs of producer and partition that have not expired.
     #[must_use]
     pub fn active_producers(&self) -> usize {

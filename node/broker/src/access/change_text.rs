@@ -80,6 +80,7 @@ fn steps(change: &AccessChange) -> Vec<String> {
             set.keys().map(|mechanism| step("set", mechanism)).chain(dropped).collect()
         }
         AccessChange::Limit { prefix, limit } => super::tenant_limits::steps(prefix, *limit),
+        AccessChange::Allowances(change) => super::guarded_allowances::steps(change),
         AccessChange::OldPassword(change) => vec![super::rotation_text::of_old_password(change)],
         AccessChange::Certificate(change) => vec![super::rotation_text::of_certificate(change)],
         AccessChange::Quota { entity, rates } => {

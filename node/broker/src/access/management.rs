@@ -126,7 +126,10 @@ impl Guard {
         mut change: AccessChange,
         deadline: Instant,
     ) -> Result<AccessOutcome, Failure> {
-        let is_quota = matches!(change, AccessChange::Quota { .. } | AccessChange::Limit { .. });
+        let is_quota = matches!(
+            change,
+            AccessChange::Quota { .. } | AccessChange::Limit { .. } | AccessChange::Allowances(_)
+        );
         self.check(if is_quota { AlterConfigs } else { Alter }, Resource::CLUSTER)?;
         let _lock = match &mut change {
             AccessChange::User { name, set, delete, .. } if !set.is_empty() => {
@@ -188,6 +191,7 @@ impl Guard {
             }
             AccessChange::OldPassword(_) | AccessChange::Certificate(_) => {}
             AccessChange::Limit { prefix, limit } => super::tenant_limits::check(prefix, *limit)?,
+            AccessChange::Allowances(change) => super::guarded_allowances::check(change)?,
             AccessChange::Quota { entity, .. } => check_quota(entity)?,
         }
         let text = ChangeText::of(&change);

@@ -28,6 +28,7 @@ mod change_text;
 mod denial;
 mod guard;
 mod guarded_admin;
+mod guarded_allowances;
 mod guarded_audit;
 mod guarded_backup;
 mod guarded_bucket;
@@ -69,12 +70,12 @@ use waymark_macros::boxed;
 use waymark_node_base::compute::Compute;
 use waymark_node_base::mutants;
 use waymark_node_config::{AuthMode, AuthSection};
-pub use waymark_node_state::access::TenantLimit;
 pub use waymark_node_state::access::{
     ANONYMOUS, AccessChange, AccessState, Acl, AuditRecord, CLUSTER_NAME, Credentials, Mechanism,
     Operation, QuotaEntity, Rate, Rates, Resource, ResourceType,
 };
 pub use waymark_node_state::access::{AUDIT_TOPIC, is_audit_topic_id};
+pub use waymark_node_state::access::{AllowanceChange, SharedResource, Team, TenantLimit};
 pub use waymark_node_state::access::{OPERATIONS_NAME, OWNED, Principals, ROLE};
 use waymark_proto::environment::Clock;
 use waymark_proto::failure::Failure;

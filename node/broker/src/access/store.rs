@@ -50,6 +50,16 @@ pub trait AccessStore: Debug + Send + Sync + 'static {
         Ok(Vec::new())
     }
 
+    /// Returns the allowances of teams in the local state, with their use.
+    async fn allowances(&self) -> Result<crate::AllowanceUses, Failure> {
+        Ok(crate::AllowanceUses::default())
+    }
+
+    /// Returns the lease of a principal's fetch session that begins with this topic.
+    fn fetch_session_lease(&self, _topic: &str, _principal: &str) -> crate::TeamLease {
+        crate::TeamLease::default()
+    }
+
     /// Returns how far the majority's clock is ahead of this node's, ms; 0 if no majority agrees.
     fn majority_clock_ahead_ms(&self) -> i64 {
         0
@@ -107,6 +117,14 @@ impl AccessStore for Broker {
 
     async fn tenant_uses(&self) -> Result<Vec<crate::TenantUse>, Failure> {
         self.core.measured_tenant_uses().await
+    }
+
+    async fn allowances(&self) -> Result<crate::AllowanceUses, Failure> {
+        crate::allowances::list(&self.core).await
+    }
+
+    fn fetch_session_lease(&self, topic: &str, principal: &str) -> crate::TeamLease {
+        self.core.allowances.fetch_session(topic, principal)
     }
 
     fn majority_clock_ahead_ms(&self) -> i64 {

@@ -127,6 +127,7 @@ impl BrokerCore {
         let size_update = SizeUpdate::prepare(self, shard, group, &mut change);
         let expulsions = crate::share::expulsions(shard, group, &change);
         let entry = GroupEntry { group: group.to_owned(), time_ms, actor, change };
+        self.allowances.admit_group_change(shard, &entry)?;
         let done = shard.propose(Command::Group(entry), deadline).await;
         match done.map_err(|error| super::routing::moved_coordinator(self.unwritten(&error)))?.reply
         {

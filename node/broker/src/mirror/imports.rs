@@ -90,11 +90,17 @@ pub(super) async fn import_offsets(
         core.catalog(|catalog| check_topics(catalog, &import))??;
     }
     import.time_ms = core.env.clock.now_ms();
+    admit_offsets(core, &shard, &import)?;
     let reply = propose(core, &shard, MirrorEntry::ImportOffsets(import), deadline).await;
     match reply.map_err(moved_coordinator)? {
         Reply::Committed(verdicts) => Ok(verdicts.iter().map(Result::is_ok).collect()),
         _ => Err(unexpected()),
     }
+}
+
+fn admit_offsets(core: &BrokerCore, shard: &Shard, import: &ImportOffsets) -> Result<(), Failure> {
+    let offsets = import.items.iter().map(|item| (item.at, item.metadata.as_deref()));
+    core.allowances.admit_offsets(shard, &import.group, &import.actor, offsets)
 }
 
 /// A group's shard knows no topic, so the catalog says here whose offsets may be imported.

@@ -99,6 +99,8 @@ pub(super) struct LeaderMemory {
     catalog_version: u64,
     /// What this leader has added to the node's unfinished records.
     counted: i64,
+    /// The same, for the group's team.
+    of_team: crate::TeamLease,
     /// When a member last fetched.
     pub(super) fetched_at: Option<Instant>,
     /// The hashes of the members for which the group has confirmed the epoch.
@@ -181,7 +183,8 @@ impl ShareLeader {
     ) -> Result<T, Failure> {
         self.check_leading(core)?;
         let settings = &*self.settings(core)?;
-        let LeaderMemory { locks, counted, .. } = &mut *self.memory.lock();
+        let LeaderMemory { locks, counted, of_team, .. } = &mut *self.memory.lock();
+        of_team.follow_group(core, &self.key.group);
         let seen = self.shard.read(|state| {
             let share = state.share_partition(&self.key)?;
             let locks = locks.as_mut().filter(|locks| locks.epoch == share.epoch)?;
@@ -189,7 +192,8 @@ impl ShareLeader {
             let added = unfinished - std::mem::replace(counted, unfinished);
             let of_node = self.unfinished_of_node.fetch_add(added, Ordering::Relaxed) + added;
             let partition = state.partition(self.key.at)?;
-            let is_node_full = of_node >= MAX_UNFINISHED;
+            let team_room = of_team.hold(unfinished.unsigned_abs()).unwrap_or(0);
+            let is_node_full = of_node >= MAX_UNFINISHED || team_room == 0;
             Some(work(&mut ShareView {
                 at: self.key.at,
                 locks,

@@ -123,6 +123,7 @@ impl BrokerCore {
         topic: TopicId,
         batches: impl IntoIterator<Item = &'a Bytes>,
     ) -> Result<(), Failure> {
+        crate::allowances::check_segment_files(self, topic)?;
         if !self.tenants.is_any_full() || mutants::planted!("stored-bytes-unlimited") {
             return Ok(());
         }

@@ -44,6 +44,7 @@ impl BrokerCore {
         deadline: Instant,
     ) -> Result<Reply, Failure> {
         let plain = if let CatalogCommand::Audited(_, inner) = &command { inner } else { &command };
+        crate::allowances::admit_catalog_change(self, plain)?;
         let repeatable = matches!(
             plain,
             CatalogCommand::CreateTopic { .. }

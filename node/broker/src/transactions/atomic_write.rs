@@ -145,7 +145,7 @@ impl BrokerCore {
         let atomic =
             AtomicWrite { checksum: checksum(request), timeout_ms, term: shard.leadership().term };
         let registration =
-            ScopeAddition { atomic: Some(atomic), ..self.registration(producer, scope) };
+            ScopeAddition { atomic: Some(atomic), ..self.registration(producer, scope)? };
         let step = CoordinatorStep::Register(registration);
         let open: TransactionReply = self.take_step(shard, &producer.id, step, deadline).await?;
         // The rest of the time is for the decision, so that the caller learns why a part has

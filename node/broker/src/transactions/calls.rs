@@ -131,6 +131,7 @@ impl TransactionAdmin for Broker {
         let of_writer = LONGEST.as_millis().try_into().unwrap_or(i32::MAX);
         let timeout_ms = timeout_ms.map_or(Ok(of_writer), |it| core.check_timeout(it))?;
         let shard = core.coordinating_transactions(&id)?;
+        id_limit::make_room_in_team(core, &shard, &id, client.principal(), deadline).await?;
         id_limit::make_room(core, &shard, &id, deadline).await?;
         let step = CoordinatorStep::Init { known, timeout_ms, client };
         Ok(when_free(deadline, || core.decide(&shard, &id, step.clone(), deadline)).await?.producer)
@@ -154,7 +155,7 @@ impl TransactionAdmin for Broker {
             scope.shards.insert(core.group_shard(group)?);
             scope.groups.insert(group.to_owned());
         }
-        let step = CoordinatorStep::Register(core.registration(producer, scope));
+        let step = CoordinatorStep::Register(core.registration(producer, scope)?);
         let added =
             when_free(deadline, || core.take_step(&shard, id, step.clone(), deadline)).await?;
         // From now on, a new connection may end it.

@@ -3,7 +3,7 @@
 
 use tokio::time::Instant;
 use waymark_node_consensus::{Note, Shard};
-use waymark_node_state::transactions::TransactionEntry;
+use waymark_node_state::transactions::{TransactionEntry, TransactionalId};
 use waymark_node_state::{Command, Feature, ShardState};
 use waymark_proto::failure::Failure;
 
@@ -24,6 +24,16 @@ struct IdleId<'a> {
     is_spared: bool,
     last_used_ms: i64,
     id: &'a str,
+}
+
+impl<'a> IdleId<'a> {
+    fn new(id: &'a str, known: &TransactionalId, may_choose: bool) -> Self {
+        Self {
+            is_spared: may_choose && known.last.as_ref().is_some_and(|last| last.number > 1),
+            last_used_ms: known.last_used_ms,
+            id,
+        }
+    }
 }
 
 /// Returns once the coordinator has the id, or room for it.
@@ -55,6 +65,38 @@ pub(super) async fn make_room(
     }
 }
 
+/// Returns once the id's team has room for it. Only that team's idle ids go for that.
+pub(super) async fn make_room_in_team(
+    core: &BrokerCore,
+    shard: &Shard,
+    id: &str,
+    principal: &str,
+    deadline: Instant,
+) -> Result<(), Failure> {
+    loop {
+        let Err(refusal) = core.allowances.admit_transactional_id(shard, id, principal) else {
+            return Ok(());
+        };
+        let Some(now_ms) = core.agreed_clock() else { return Err(refusal) };
+        let last_used_before_ms = now_ms.saturating_sub(LEAST_IDLE_MS);
+        let first = shard.read(|state| {
+            let is_own = core.allowances.same_team(id, principal);
+            let idle = state.transactional_ids().filter(|(id, known)| {
+                known.is_idle_since(last_used_before_ms) && is_own(id, known.client.principal())
+            });
+            idle.map(|(id, known)| IdleId::new(id, known, true))
+                .min()
+                .map(|idle| idle.id.to_owned())
+        });
+        let entry = Command::ForgetTransactionalIds {
+            ids: vec![first.ok_or(refusal)?],
+            last_used_before_ms,
+        };
+        let done = Box::pin(shard.propose(entry, deadline)).await;
+        done.map_err(|error| moved_coordinator(core.unwritten(&error)))?;
+    }
+}
+
 /// Returns the entry that forgets the first of `excess` ids, or `None` if fewer are idle. Unless
 /// the entry may choose ids by name, age alone counts.
 pub(super) fn eviction(
@@ -65,11 +107,7 @@ pub(super) fn eviction(
 ) -> Option<Command> {
     let idle =
         state.transactional_ids().filter(|(_, known)| known.is_idle_since(last_used_before_ms));
-    let idle = idle.map(|(id, known)| IdleId {
-        is_spared: may_choose && known.last.as_ref().is_some_and(|last| last.number > 1),
-        last_used_ms: known.last_used_ms,
-        id,
-    });
+    let idle = idle.map(|(id, known)| IdleId::new(id, known, may_choose));
     let mut idle: Vec<IdleId<'_>> = idle.collect();
     if idle.len() < excess {
         return None;

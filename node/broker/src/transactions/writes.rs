@@ -79,15 +79,17 @@ impl BrokerCore {
         &self,
         producer: &TransactionalProducer,
         scope: Scope,
-    ) -> ScopeAddition {
+    ) -> Result<ScopeAddition, Failure> {
+        let coordinator = || self.consensus.shard(self.group_shard(&producer.id).ok()?);
+        self.allowances.admit_scope(coordinator, &producer.id, &scope)?;
         let max_entries = self.options.transaction.max_entries.into();
-        ScopeAddition {
+        Ok(ScopeAddition {
             producer: producer.identity,
             scope,
             is_implicit: false,
             atomic: None,
             max_entries,
-        }
+        })
     }
 
     /// Asks the coordinator for the open transaction that has all of `scope`.
@@ -111,7 +113,7 @@ impl BrokerCore {
         }
         let step = CoordinatorStep::Register(ScopeAddition {
             is_implicit,
-            ..self.registration(producer, scope)
+            ..self.registration(producer, scope)?
         });
         let register = || async {
             let entry = self.coordinator_entry(&producer.id, step.clone(), None);
@@ -182,7 +184,7 @@ impl BrokerCore {
     ) -> Result<(), Failure> {
         let pending = shard.read(|state| state.pending_offset_count()) + commit.items.len();
         match pending <= self.options.transaction.max_entries as usize {
-            true => Ok(()),
+            true => self.allowances.admit_pending(shard, commit),
             false => Err(refused(&TransactionRefusal::TooMany.into())),
         }
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use waymark_node_state::access::{SharedResource, Team};
 use waymark_node_state::mirror::MirrorProgress;
 use waymark_proto::ids::{NodeId, ReplicaKey, ShardId, TopicId};
 use waymark_proto::peer;
@@ -70,6 +71,7 @@ fn request_to(question: &StatusRequest, left: Duration) -> peer::SurveyRequest {
     peer::SurveyRequest {
         topic_ids: question.topics.iter().map(|id| id.0.to_vec().into()).collect(),
         catalog_index: question.catalog,
+        with_team_uses: question.with_team_uses,
         timeout_ms: wire::millis(left),
         replica: question
             .replica
@@ -83,7 +85,12 @@ pub(super) fn request_from(request: &peer::SurveyRequest) -> Result<StatusReques
     let replica = request
         .replica
         .map(|key| ReplicaKey { shard: ShardId(key.shard), incarnation: key.incarnation });
-    Ok(StatusRequest { topics, catalog: request.catalog_index, replica })
+    Ok(StatusRequest {
+        topics,
+        catalog: request.catalog_index,
+        replica,
+        with_team_uses: request.with_team_uses,
+    })
 }
 
 pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::SurveyResponse {
@@ -137,7 +144,23 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         disk_hang_ms: report.disk_hang.map(wire::millis),
         unled_since_restore: report.unled_since_restore.into_iter().map(|shard| shard.0).collect(),
         bucket: report.bucket.map(bucket::report_to),
+        team_uses: report.team_uses.iter().map(team_use_to).collect(),
     }
+}
+
+fn team_use_to((team, resource, used): &(Team, SharedResource, u64)) -> peer::TeamUse {
+    peer::TeamUse {
+        name: team.name().to_owned(),
+        is_user: team.is_user(),
+        resource: *resource as i32,
+        used: *used,
+    }
+}
+
+/// Leaves out the resources of a later release.
+fn team_use_from(reported: peer::TeamUse) -> Option<(Team, SharedResource, u64)> {
+    let resource = SharedResource::numbered(reported.resource)?;
+    Some((Team::new(reported.name, reported.is_user), resource, reported.used))
 }
 
 fn status_to(status: PartitionStatus) -> peer::PartitionStand {
@@ -238,6 +261,7 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
         disk_hang: answer.disk_hang_ms.map(|millis| Duration::from_millis(millis.into())),
         unled_since_restore: answer.unled_since_restore.into_iter().map(ShardId).collect(),
         bucket: answer.bucket.map(bucket::report_from),
+        team_uses: answer.team_uses.into_iter().filter_map(team_use_from).collect(),
     })
 }
 
@@ -329,6 +353,7 @@ mod tests {
             unreached: vec![NodeId(3)],
             disk_hang: Some(Duration::from_secs(3)),
             unled_since_restore: vec![ShardId(2)],
+            team_uses: vec![(Team::User("ann".to_owned()), SharedResource::Groups, 3)],
             bucket: Some(bucket::BucketReport {
                 url: "s3://a".to_owned(),
                 has_claim: true,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use waymark_node_state::access::{SharedResource, Team};
 use waymark_node_state::mirror::MirrorProgress;
 use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::{NodeId, ReplicaKey, ShardId, TopicId, TopicPartition};
@@ -17,6 +18,8 @@ pub struct StatusRequest {
     pub catalog: Option<u64>,
     /// A replica on that node whose condition to report.
     pub replica: Option<ReplicaKey>,
+    /// Whether to report what teams use.
+    pub with_team_uses: bool,
 }
 
 /// A node's status report.
@@ -64,6 +67,8 @@ pub struct NodeReport {
     pub unled_since_restore: Vec<ShardId>,
     /// The state of its bucket, if it has one.
     pub bucket: Option<BucketReport>,
+    /// What teams use there, if that was asked.
+    pub team_uses: Vec<(Team, SharedResource, u64)>,
 }
 
 /// The size and the growth of a replica.

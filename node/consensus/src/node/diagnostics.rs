@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use waymark_node_base::metrics::Counter;
+use waymark_node_state::access::{SharedResource, Team};
 use waymark_node_state::share::ShareKey;
 use waymark_proto::ids::{NodeId, ShardId};
 
@@ -33,6 +34,8 @@ pub(crate) struct Diagnostics {
     pub(crate) unable_to_call: Mutex<Vec<NodeId>>,
     /// Notes for operators by their source, included in this node's status report.
     pub(crate) notes: Mutex<BTreeMap<&'static str, Vec<Note>>>,
+    /// What teams use at this node, as the broker has last counted it.
+    pub(crate) team_uses: Mutex<Vec<(Team, SharedResource, u64)>>,
     /// Growth rates of the partitions that were queried.
     pub(crate) write_rates: Mutex<WriteRates>,
     /// The latest size and growth of each running replica.

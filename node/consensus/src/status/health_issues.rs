@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
+use waymark_node_state::access::{SharedResource, Team};
 use waymark_node_storage::journal::Journal;
 use waymark_node_storage::shard_store::DamagedRange;
 use waymark_proto::ids::ShardId;
@@ -78,6 +79,11 @@ impl Consensus {
     #[must_use]
     pub fn notes(&self) -> Vec<Note> {
         notes(&self.context)
+    }
+
+    /// Replaces what this node reports as the use of teams.
+    pub fn set_team_uses(&self, uses: Vec<(Team, SharedResource, u64)>) {
+        *self.context.diagnostics.team_uses.lock() = uses;
     }
 
     /// Replaces the notes of one source, which this node includes in its status report.

@@ -66,6 +66,10 @@ pub(crate) async fn answer(
         disk_hang: node_condition::disk_hang(context),
         unled_since_restore: node_condition::unled_since_restore(context),
         bucket: context.diagnostics.bucket_report.lock().clone(),
+        team_uses: match question.with_team_uses {
+            true => context.diagnostics.team_uses.lock().clone(),
+            false => Vec::new(),
+        },
     }
 }
 

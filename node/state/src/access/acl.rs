@@ -161,6 +161,12 @@ impl fmt::Display for Acl {
 pub struct Acls(pub(crate) BTreeSet<Acl>);
 
 impl Acls {
+    /// Returns whether this very ACL is stored.
+    #[must_use]
+    pub fn contains(&self, acl: &Acl) -> bool {
+        self.0.contains(acl)
+    }
+
     /// Returns all ACLs, by principal.
     pub fn iter(&self) -> impl Iterator<Item = &Acl> {
         self.0.iter()

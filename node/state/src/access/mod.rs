@@ -38,6 +38,7 @@ macro_rules! numbered {
 }
 
 mod acl;
+mod allowance;
 mod audit_topic;
 mod credential;
 mod decision;
@@ -58,6 +59,7 @@ use waymark_proto::tls::CertificateId;
 pub use self::acl::{
     ANONYMOUS, Acl, Acls, CLUSTER_NAME, EVERY_NAME, EVERY_USER, Operation, Resource, ResourceType,
 };
+pub use self::allowance::{AllowanceChange, AllowanceSettings, SharedResource, Team};
 pub use self::audit_topic::{
     AUDIT_TOPIC, AuditTopic, AuditTopicChange, EVENT_PARTITION, HISTORY_PARTITION, HistoryBatch,
     HistoryPosition, audit_topic_id, is_audit_topic_id,
@@ -126,6 +128,8 @@ pub enum AccessChange {
         /// The new values; an absent one stays, and 0 removes one.
         limit: TenantLimit,
     },
+    /// Changes the allowances of a team.
+    Allowances(AllowanceChange),
     /// Keeps a user's password beside a new one, or ends old ones.
     OldPassword(OldPasswordChange),
     /// Revokes a certificate, or takes that back.
@@ -167,6 +171,7 @@ pub(crate) enum AccessRow {
     Revoked(CertificateId),
     Quota(QuotaEntity),
     Limit(String),
+    Allowances(Team),
     Record(u64),
     AuditTopic,
 }
@@ -190,6 +195,8 @@ pub struct AccessState {
     pub quotas: Quotas,
     /// The limits of tenants.
     pub limits: TenantLimits,
+    /// The allowances that are not the defaults.
+    pub allowances: BTreeMap<Team, AllowanceSettings>,
     /// The changes that are kept, by their numbers from 1. The older half may have gaps.
     pub history: BTreeMap<u64, AuditRecord>,
     /// The audit topic, if the cluster has one.
@@ -236,8 +243,10 @@ impl AccessState {
             }
             AccessChange::OldPassword(change) => self.change_old_passwords(change),
             AccessChange::Certificate(change) => self.change_revoked(change),
+            AccessChange::Allowances(change) => self.change_allowances(change),
             AccessChange::Limit { prefix, limit } => {
                 let differs = self.limits.change(&prefix, limit)?;
+                self.forget_former_team(Team::Prefix(prefix.clone()));
                 self.dirty.extend(differs.then_some(AccessRow::Limit(prefix)));
                 Ok(differs)
             }
@@ -246,7 +255,10 @@ impl AccessState {
                 after.extend(rates);
                 after.retain(|_, limit| *limit > 0);
                 let row = AccessRow::Quota(entity.clone());
-                let differs = replace(&mut self.quotas.0, entity, after, "quotas")?;
+                let differs = replace(&mut self.quotas.0, entity.clone(), after, "quotas")?;
+                if let Some(user) = entity.user {
+                    self.forget_former_team(Team::User(user));
+                }
                 self.dirty.extend(differs.then_some(row));
                 Ok(differs)
             }
@@ -274,6 +286,7 @@ impl AccessState {
             .chain(self.roles.0.keys().cloned().map(AccessRow::Roles))
             .chain(self.quotas.0.keys().cloned().map(AccessRow::Quota))
             .chain(self.limits.0.keys().cloned().map(AccessRow::Limit))
+            .chain(self.allowances.keys().cloned().map(AccessRow::Allowances))
             .chain(self.history.keys().copied().map(AccessRow::Record))
             .chain(self.audit_topic.map(|_| AccessRow::AuditTopic))
     }

@@ -56,6 +56,7 @@ pub(crate) fn any_change() -> impl Strategy<Value = AccessChange> {
             must_exist
         }),
         limit::tests::any_limit_change(),
+        allowance::tests::any_allowance_change(),
         quota.prop_map(|(user, client_id, rates)| AccessChange::Quota {
             entity: QuotaEntity { user, client_id },
             rates

@@ -33,7 +33,7 @@ use waymark_proto::ids::{ClusterId, NodeId, ShardId, TopicId};
 
 use super::access::{AccessChange, AccessState};
 use super::command::{CatalogCommand, NodeEntry, ShardEntry};
-use super::feature::Features;
+use super::feature::{Feature, Features};
 use super::group_slot::{GROUP_SLOTS, group_slot, scattered};
 use super::reply::{Refusal, Reply};
 use super::schemas::{SchemaChange, SchemaEntry, SchemaRegistry};
@@ -240,6 +240,9 @@ impl Catalog {
     }
 
     fn activate(&mut self, features: Features) -> Reply {
+        if features.without(self.features).contains(Feature::Allowances) {
+            self.access.only_warn_present_teams();
+        }
         if !features.without(self.features).is_empty() {
             self.features = self.features.union(features);
             self.dirty.features = true;

@@ -1,14 +1,16 @@
 //! The stored form of ACLs, credentials, quotas and audit records, in entries and in rows.
 
+use std::collections::BTreeMap;
+
 use waymark_proto::stored::{self, access_entry::Change};
 
 use super::DecodeError;
 use super::rotation;
-use crate::access::TenantLimit;
 use crate::access::{
     AccessChange, Acl, AuditRecord, Credential, Credentials, Mechanism, Operation, QuotaEntity,
     Rate, Rates, ResourceType,
 };
+use crate::access::{AllowanceChange, SharedResource, Team, TenantLimit};
 
 pub(super) fn stored_change(change: &AccessChange) -> stored::AccessEntry {
     let change = match change {
@@ -39,6 +41,11 @@ pub(super) fn stored_change(change: &AccessChange) -> stored::AccessEntry {
         AccessChange::Limit { prefix, limit } => Change::Limit(stored::AlterLimitEntry {
             prefix: prefix.clone(),
             limit: Some(stored_limit(*limit)),
+        }),
+        AccessChange::Allowances(change) => Change::Allowances(stored::AlterAllowancesEntry {
+            team: Some(stored_team(&change.team)),
+            only_warns: change.only_warns,
+            amounts: stored_amounts(&change.amounts),
         }),
         AccessChange::OldPassword(change) => {
             Change::OldPassword(rotation::stored_password_change(change))
@@ -74,6 +81,11 @@ pub(super) fn change(entry: stored::AccessEntry) -> Result<AccessChange, DecodeE
             prefix: entry.prefix,
             limit: limit(entry.limit.unwrap_or_default()),
         },
+        Change::Allowances(entry) => AccessChange::Allowances(AllowanceChange {
+            team: team(entry.team.unwrap_or_default()),
+            only_warns: entry.only_warns,
+            amounts: amounts(&entry.amounts)?,
+        }),
         Change::OldPassword(entry) => AccessChange::OldPassword(rotation::password_change(entry)?),
         Change::Certificate(entry) => {
             AccessChange::Certificate(rotation::certificate_change(entry)?)
@@ -147,6 +159,29 @@ pub(crate) fn stored_limit(limit: TenantLimit) -> stored::StoredLimit {
 
 pub(crate) fn limit(stored: stored::StoredLimit) -> TenantLimit {
     TenantLimit { partitions: stored.partitions, stored_bytes: stored.stored_bytes }
+}
+
+pub(crate) fn stored_team(team: &Team) -> stored::StoredTeam {
+    stored::StoredTeam { name: team.name().to_owned(), is_user: team.is_user() }
+}
+
+pub(crate) fn team(stored: stored::StoredTeam) -> Team {
+    Team::new(stored.name, stored.is_user)
+}
+
+pub(crate) fn stored_amounts(all: &BTreeMap<SharedResource, u64>) -> Vec<stored::StoredAmount> {
+    let each = all.iter().map(|(resource, amount)| stored::StoredAmount {
+        resource: *resource as i32,
+        amount: *amount,
+    });
+    each.collect()
+}
+
+pub(crate) fn amounts(
+    all: &[stored::StoredAmount],
+) -> Result<BTreeMap<SharedResource, u64>, DecodeError> {
+    let each = all.iter().map(|one| Some((SharedResource::numbered(one.resource)?, one.amount)));
+    each.collect::<Option<_>>().ok_or(DecodeError::OutOfRange("a shared resource"))
 }
 
 pub(crate) fn stored_rates(rates: &Rates) -> stored::StoredRates {

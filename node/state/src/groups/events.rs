@@ -162,6 +162,11 @@ impl Events {
         (self.first()..).take(self.kept.len()).collect::<Vec<_>>().into_iter().zip(&self.kept)
     }
 
+    /// The actors of the events, oldest first.
+    pub fn actors(&self) -> impl Iterator<Item = &Actor> {
+        self.kept.iter().map(|event| &*event.actor)
+    }
+
     /// One event.
     #[must_use]
     pub fn get(&self, number: u64) -> Option<&Event> {

@@ -1,22 +1,22 @@
-//! The rows of access control, on shard 0: tags 16 to 19 and 32 to 37. An ACL is a key without a
-//! value.
+//! The rows of access control, on shard 0: tags 16 to 19, 32 to 37 and 40. An ACL is a key
+//! without a value.
 
 use prost::Message as _;
-use waymark_proto::stored::RolesRow;
 use waymark_proto::stored::UserRow;
+use waymark_proto::stored::{AllowancesRow, RolesRow};
 
-use super::key::LIMIT;
 use super::key::{ACL, AUDIT_RECORD, KeyWriter, QUOTA, USER, read_key};
+use super::key::{ALLOWANCES, LIMIT};
 use super::key::{OLD_PASSWORDS, REVOKED_CERTIFICATE};
 use super::key::{OWNERS_DENIAL, ROLES};
 use super::rotation;
 use super::{RowError, read, row};
-use crate::access::{AccessRow, AccessState};
+use crate::access::{AccessRow, AccessState, AllowanceSettings};
 use crate::codec::access::{
     acl, credentials, entity, rates, record, stored_acl, stored_credentials, stored_entity,
     stored_rates, stored_record,
 };
-use crate::codec::access::{limit, stored_limit};
+use crate::codec::access::{amounts, limit, stored_amounts, stored_limit, stored_team, team};
 use crate::codec::audit_topic;
 use crate::reply::Row;
 
@@ -46,6 +46,13 @@ pub(super) fn drain(state: &mut AccessState, rows: &mut Vec<Row>) {
         AccessRow::Limit(prefix) => {
             let key = KeyWriter::new(LIMIT).text(&prefix).finish();
             row(key, state.limits.0.get(&prefix).copied().map(stored_limit))
+        }
+        AccessRow::Allowances(team) => {
+            let value = state.allowances.get(&team).map(|set| AllowancesRow {
+                only_warns: set.only_warns,
+                amounts: stored_amounts(&set.amounts),
+            });
+            row(tagged(ALLOWANCES, stored_team(&team).encode_to_vec()), value)
         }
         AccessRow::OldPasswords(user) => rotation::of_old_passwords(state, &user),
         AccessRow::Revoked(id) => rotation::of_revoked(state, id),
@@ -87,6 +94,12 @@ pub(super) fn load(
         LIMIT => {
             let prefix = read_key(FAMILY, key, |key| key.text())?.to_owned();
             state.limits.0.insert(prefix, limit(read(FAMILY, value)?));
+        }
+        ALLOWANCES => {
+            let stored: AllowancesRow = read(FAMILY, value)?;
+            let amounts = amounts(&stored.amounts).map_err(malformed)?;
+            let set = AllowanceSettings { only_warns: stored.only_warns, amounts };
+            state.allowances.insert(team(read(FAMILY, key)?), set);
         }
         OLD_PASSWORDS | REVOKED_CERTIFICATE => rotation::load(state, tag, key, value)?,
         super::key::AUDIT_TOPIC => {

@@ -41,6 +41,7 @@ pub(super) const ROLES: u8 = 33;
 pub(super) const OLD_PASSWORDS: u8 = 35;
 pub(super) const REVOKED_CERTIFICATE: u8 = 36;
 pub(super) const AUDIT_TOPIC: u8 = 37;
+pub(super) const ALLOWANCES: u8 = 40;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

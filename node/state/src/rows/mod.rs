@@ -24,6 +24,7 @@
 //! | 18 | entity | its quotas | shard 0, until it is removed |
 //! | 19 | number | a record of the history | shard 0, until newer records evict it |
 //! | 37 | | the audit topic, and how far the history is copied | shard 0, until that topic is deleted |
+//! | 40 | a prefix or a user | its allowances | shard 0, while it has a limit or a quota |
 //! | 34 | prefix | the limits of a tenant | shard 0, until they are removed |
 //! | 20 | – | the phases of nodes, and the moves of replicas | shard 0, from their first change on |
 //! | 21 | transactional id | its producer and latest transaction | until it expires |
@@ -188,9 +189,10 @@ impl ShardState {
             (key::FEATURES, Some(state)) => features::load(state, key, value),
             (key::SUCCESSOR, Some(state)) => successor::load(state, key, value),
             (key::TOPOLOGY, Some(state)) => topology::load(state, key, value),
-            (key::ACL..=key::AUDIT_RECORD | key::OWNERS_DENIAL..=37, Some(state)) => {
-                access::load(&mut state.access, *tag, key, value)
-            }
+            (
+                key::ACL..=key::AUDIT_RECORD | key::OWNERS_DENIAL..=37 | key::ALLOWANCES,
+                Some(state),
+            ) => access::load(&mut state.access, *tag, key, value),
             (key::REGISTRY..=key::SCHEMA_VERSION, Some(state)) => {
                 schemas::load(&mut state.schemas, *tag, key, value)
             }

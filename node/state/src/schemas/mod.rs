@@ -84,17 +84,23 @@ pub(crate) enum RegistryRow {
     Version(String, i32),
 }
 
-fn schema_bytes(schema: &StoredSchema) -> u64 {
+/// Returns what a schema counts for in the registry.
+#[must_use]
+pub fn schema_bytes(schema: &StoredSchema) -> u64 {
     let references = schema.definition.references.iter();
     let references = references.map(|one| ROW_BYTES + (one.name.len() + one.subject.len()) as u64);
     ROW_BYTES + schema.definition.text.len() as u64 + references.sum::<u64>()
 }
 
-fn version_bytes(subject: &str, author: &str) -> u64 {
+/// Returns what a version counts for besides its schema.
+#[must_use]
+pub fn version_bytes(subject: &str, author: &str) -> u64 {
     ROW_BYTES + (subject.len() + author.len()) as u64
 }
 
-fn subject_bytes(subject: &str) -> u64 {
+/// Returns what a subject counts for besides its versions.
+#[must_use]
+pub fn subject_bytes(subject: &str) -> u64 {
     version_bytes(subject, "")
 }
 

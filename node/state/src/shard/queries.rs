@@ -67,6 +67,20 @@ impl ShardState {
         self.groups.offsets.groups.get(group)?.get(&at).filter(|stored| stored.is_position())
     }
 
+    /// Like [`ShardState::committed`], but also a negative offset of Kafka's clients.
+    #[must_use]
+    pub fn stored_commit(&self, group: &str, at: TopicPartition) -> Option<&CommittedOffset> {
+        self.groups.offsets.groups.get(group)?.get(&at)
+    }
+
+    /// The groups with pending offsets, each with their number.
+    pub fn pending_offset_counts(&self) -> impl Iterator<Item = (&str, usize)> {
+        let groups = self.groups.offsets.pending.groups.iter();
+        groups.map(|(name, partitions)| {
+            (name.as_str(), partitions.values().map(Vec::len).sum::<usize>())
+        })
+    }
+
     /// All of a group's progress, in the order of partitions.
     pub fn group_offsets(
         &self,

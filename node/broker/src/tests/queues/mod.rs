@@ -1,5 +1,6 @@
 //! Share groups on one node with paused time, where each delivery can be predicted exactly.
 
+mod allowances;
 mod beginnings;
 mod blame;
 mod cold_partitions;

@@ -1,0 +1,151 @@
+//! Counts what teams use in one replica, and says what an offset and a member count for.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use waymark_node_consensus::Shard;
+use waymark_node_state::access::{ANONYMOUS, ResourceType, SharedResource, Team};
+use waymark_node_state::groups::MemberProtocol;
+use waymark_node_state::schemas::{SchemaRegistry, schema_bytes, subject_bytes, version_bytes};
+use waymark_node_state::{Catalog, ShardState};
+use waymark_proto::ids::TopicId;
+
+use super::teams::KnownTeams;
+
+pub(super) type UseCounts = BTreeMap<(Team, SharedResource), u64>;
+
+/// Short metadata is included, so that a team without room can go on committing it.
+pub(super) fn offset_bytes(metadata: Option<&str>) -> u64 {
+    128 + metadata.map_or(0, str::len).max(128) as u64
+}
+
+/// Returns what a member counts for besides its assignment.
+pub(super) fn member_bytes(protocols: &[MemberProtocol]) -> u64 {
+    let each = protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len());
+    1_024 + each.sum::<usize>() as u64
+}
+
+pub(super) fn teams_of_topics(teams: &KnownTeams, catalog: &Catalog) -> BTreeMap<TopicId, Team> {
+    let prefixes = teams.all().filter(|team| !team.is_user());
+    // A longer prefix comes later, and takes its topics over.
+    let each = prefixes.flat_map(|team| {
+        catalog.tenant_topics(team.name()).map(move |topic| (topic.id, team.clone()))
+    });
+    each.collect()
+}
+
+/// One look at a replica's state.
+pub(super) struct ReplicaCounter<'a> {
+    teams: &'a KnownTeams,
+    state: &'a ShardState,
+    counts: UseCounts,
+}
+
+impl ReplicaCounter<'_> {
+    pub(super) fn run(
+        teams: &KnownTeams,
+        shard: &Shard,
+        count: impl FnOnce(&mut ReplicaCounter<'_>),
+    ) -> UseCounts {
+        shard.read(|state| {
+            let mut counter = ReplicaCounter { teams, state, counts: UseCounts::new() };
+            count(&mut counter);
+            counter.counts
+        })
+    }
+
+    fn add(&mut self, team: Option<Team>, resource: SharedResource, amount: u64) {
+        if let Some(team) = team.filter(|_| amount > 0) {
+            *self.counts.entry((team, resource)).or_default() += amount;
+        }
+    }
+
+    pub(super) fn groups(&mut self) {
+        let state = self.state;
+        for (name, group) in state.groups() {
+            let team = self.teams.of_group(name, Some(group), ANONYMOUS);
+            if team.is_none() {
+                continue;
+            }
+            let offsets = state.group_commits(name);
+            let offsets = offsets.map(|(_, stored)| offset_bytes(stored.metadata.as_deref()));
+            let members = group.members.values().map(|member| {
+                member_bytes(&member.classic.protocols) + member.classic.assignment.len() as u64
+            });
+            self.add(team.clone(), SharedResource::OffsetBytes, offsets.sum());
+            self.add(team.clone(), SharedResource::MemberBytes, members.sum());
+            self.add(team, SharedResource::Groups, 1);
+        }
+    }
+
+    pub(super) fn transactional_ids(&mut self) {
+        let state = self.state;
+        for (id, known) in state.transactional_ids() {
+            let team = self.teams.of(id, known.client.principal());
+            self.add(team, SharedResource::TransactionalIds, 1);
+        }
+    }
+
+    pub(super) fn open_transactions(&mut self) {
+        let state = self.state;
+        for (id, known) in state.unfinished_transactions() {
+            let team = self.teams.of(id, known.client.principal());
+            let entries = known.unfinished().map_or(0, |open| open.scope.entries());
+            self.add(team, SharedResource::TransactionEntries, entries as u64);
+        }
+        for (name, count) in state.pending_offset_counts() {
+            let team = self.teams.of_group(name, state.group(name), ANONYMOUS);
+            self.add(team, SharedResource::PendingOffsets, count as u64);
+        }
+    }
+
+    /// Counts the sealed segments, and the producers that have written since a time.
+    pub(super) fn partitions(
+        &mut self,
+        shard: &Shard,
+        topics: &BTreeMap<TopicId, Team>,
+        since_ms: i64,
+    ) {
+        let state = self.state;
+        for (at, _) in state.partitions() {
+            let Some(team) = topics.get(&at.topic) else { continue };
+            let producers = state.producers(at).into_iter().flatten();
+            let busy = producers.filter(|(_, producer)| producer.last_append_ms() >= since_ms);
+            self.add(Some(team.clone()), SharedResource::Producers, busy.count() as u64);
+            let sealed = shard.store().segments(at).len().saturating_sub(1);
+            self.add(Some(team.clone()), SharedResource::SegmentFiles, sealed as u64);
+        }
+    }
+
+    pub(super) fn catalog(&mut self, topics: &BTreeMap<TopicId, Team>) {
+        let Self { teams, state, .. } = *self;
+        let Some(catalog) = state.catalog() else { return };
+        for (id, team) in topics {
+            let partitions = catalog.topic(*id).map_or(0, |topic| topic.partition_shards.len());
+            self.add(Some(team.clone()), SharedResource::Partitions, partitions as u64);
+        }
+        for name in catalog.group_configs().keys() {
+            self.add(teams.of_name(name), SharedResource::GroupSettings, 1);
+        }
+        for acl in catalog.access().acls.iter().filter(|acl| acl.kind != ResourceType::Cluster) {
+            self.add(teams.of_name(&acl.name), SharedResource::Acls, 1);
+        }
+        self.schemas(catalog.schemas());
+    }
+
+    /// A schema counts once for each team that has a version of it.
+    fn schemas(&mut self, registry: &SchemaRegistry) {
+        let mut seen = BTreeSet::new();
+        for (name, subject) in registry.subjects("") {
+            let of_subject = self.teams.of_name(name);
+            self.add(of_subject, SharedResource::SchemaBytes, subject_bytes(name));
+            for version in subject.versions.values() {
+                let Some(team) = self.teams.of(name, &version.author) else { continue };
+                let is_first = seen.insert((team.clone(), version.id));
+                let schema = registry.schema(version.id).filter(|_| is_first);
+                let bytes = schema.map_or(0, |schema| schema_bytes(schema));
+                let bytes = bytes + version_bytes(name, &version.author);
+                self.add(Some(team), SharedResource::SchemaBytes, bytes);
+            }
+        }
+    }
+}

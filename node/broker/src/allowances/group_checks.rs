@@ -1,0 +1,144 @@
+//! Admits new groups, members and offsets. Whatever adds nothing passes, so the present consumers
+//! of a team without room go on.
+
+use waymark_node_consensus::Shard;
+use waymark_node_state::ShardState;
+use waymark_node_state::access::SharedResource::{Groups, MemberBytes, OffsetBytes};
+use waymark_node_state::command::{CommitOffsets, OffsetCommit};
+use waymark_node_state::groups::{
+    Actor, Group, GroupChange, GroupEntry, MemberProtocol, RebalanceStep,
+};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicPartition;
+
+use super::counting::{member_bytes, offset_bytes};
+use super::{Addition, Allowances};
+
+fn with_metadata(item: &OffsetCommit) -> (TopicPartition, Option<&str>) {
+    (item.at, item.metadata.as_deref())
+}
+
+fn offset_growth<'a>(
+    state: &ShardState,
+    group: &str,
+    offsets: impl Iterator<Item = (TopicPartition, Option<&'a str>)>,
+) -> u64 {
+    let each = offsets.map(|(at, metadata)| {
+        let stored = state.stored_commit(group, at);
+        let before = stored.map_or(0, |stored| offset_bytes(stored.metadata.as_deref()));
+        offset_bytes(metadata).saturating_sub(before)
+    });
+    each.sum()
+}
+
+/// A member that joins again, or replaces a static one, adds only what it has grown by.
+fn join_growth(
+    group: Option<&Group>,
+    id: &str,
+    instance: Option<&str>,
+    protocols: &[MemberProtocol],
+) -> u64 {
+    let known = group.and_then(|group| {
+        group.members.get(id).or_else(|| group.members.get(group.static_member(instance?)?))
+    });
+    let before = known.map_or(0, |member| member_bytes(&member.classic.protocols));
+    member_bytes(protocols).saturating_sub(before)
+}
+
+fn member_growth(group: Option<&Group>, change: &GroupChange) -> u64 {
+    match change {
+        GroupChange::Join(join) | GroupChange::JoinShare(join) => {
+            join_growth(group, &join.member, join.instance.as_deref(), &[])
+        }
+        GroupChange::Rebalance(RebalanceStep::Join(join)) => {
+            join_growth(group, &join.member, join.instance.as_deref(), &join.protocols)
+        }
+        GroupChange::Rebalance(RebalanceStep::Assign(assigned)) => {
+            // An ordinary assignment passes: without it, the admitted members would read nothing.
+            let members = group.into_iter().flat_map(|group| group.members.values());
+            let free = members.map(|member| member.classic.assignment.len().max(1_024));
+            let after = assigned.assignments.values().map(|share| share.assignment.len());
+            after.sum::<usize>().saturating_sub(free.sum()) as u64
+        }
+        _ => 0,
+    }
+}
+
+impl Allowances {
+    /// Admits offsets with their metadata, and their group if that is new.
+    pub(crate) fn admit_offsets<'a>(
+        &self,
+        shard: &Shard,
+        name: &str,
+        actor: &Actor,
+        offsets: impl Iterator<Item = (TopicPartition, Option<&'a str>)>,
+    ) -> Result<(), Failure> {
+        let Some(teams) = self.teams() else { return Ok(()) };
+        let found = shard.read(|state| {
+            let group = state.group(name);
+            let team = teams.of_group(name, group, actor.principal())?;
+            let bytes = offset_growth(state, name, offsets);
+            Some((team, [(Groups, u64::from(group.is_none())), (OffsetBytes, bytes)]))
+        });
+        let Some((team, amounts)) = found else { return Ok(()) };
+        // Kafka's consumers report this code to the application, and go on.
+        let code = FailureCode::MetadataTooLarge;
+        self.admit(&teams, &Addition { team, shard: shard.id(), amounts: &amounts, code })
+    }
+
+    pub(crate) fn admit_commit(
+        &self,
+        shard: &Shard,
+        commit: &CommitOffsets,
+    ) -> Result<(), Failure> {
+        self.admit_offsets(
+            shard,
+            &commit.group,
+            &commit.actor,
+            commit.items.iter().map(with_metadata),
+        )
+    }
+
+    pub(crate) fn admit_group_change(
+        &self,
+        shard: &Shard,
+        entry: &GroupEntry,
+    ) -> Result<(), Failure> {
+        let GroupEntry { group, actor, change, .. } = entry;
+        match change {
+            GroupChange::Reset(reset)
+            | GroupChange::ResetInPlace(reset)
+            | GroupChange::ResetShare(reset) => {
+                let set = reset.items.iter().filter(|(_, to)| to.is_some());
+                self.admit_offsets(shard, group, actor, set.map(|(at, _)| (*at, None)))
+            }
+            // A refusal holds the hand-off up, so only long metadata gets one.
+            GroupChange::Release(release) | GroupChange::Leave { release, .. } => {
+                let all = release.offsets.iter().map(with_metadata);
+                let mut long =
+                    all.filter(|(_, text)| offset_bytes(*text) > offset_bytes(None)).peekable();
+                if long.peek().is_none() {
+                    return Ok(());
+                }
+                self.admit_offsets(shard, group, actor, long)
+            }
+            _ => self.admit_members(shard, entry),
+        }
+    }
+
+    fn admit_members(&self, shard: &Shard, entry: &GroupEntry) -> Result<(), Failure> {
+        let Some(teams) = self.teams() else { return Ok(()) };
+        let found = shard.read(|state| {
+            let group = state.group(&entry.group);
+            let team = teams.of_group(&entry.group, group, entry.actor.principal())?;
+            let bytes = member_growth(group, &entry.change);
+            let groups = u64::from(group.is_none() && bytes > 0);
+            // A new group needs room for an offset: those of a share group pass no other check.
+            let offsets = groups * offset_bytes(None);
+            Some((team, [(Groups, groups), (OffsetBytes, offsets), (MemberBytes, bytes)]))
+        });
+        let Some((team, amounts)) = found else { return Ok(()) };
+        let code = FailureCode::GroupFull;
+        self.admit(&teams, &Addition { team, shard: shard.id(), amounts: &amounts, code })
+    }
+}

@@ -1,0 +1,189 @@
+//! Counts the use of all teams every few seconds, and shows it in health and to administrators.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::task::yield_now;
+use tokio::time::{Instant, timeout_at};
+use waymark_node_consensus::{Note, StatusRequest};
+use waymark_node_state::Feature;
+use waymark_node_state::access::{SharedResource, Team};
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::NodeId;
+
+use super::Allowances;
+use super::counting::{ReplicaCounter, UseCounts, teams_of_topics};
+use super::resources::{CountedIn, explain, rule};
+use super::teams::KnownTeams;
+use crate::BrokerCore;
+use crate::producer_limit::LEAST_IDLE_MS;
+
+/// Surveys take at most about a hundredth of a thread, within these bounds.
+const PAUSE_FACTOR: u32 = 100;
+const SHORTEST_PAUSE: Duration = Duration::from_secs(2);
+const LONGEST_PAUSE: Duration = Duration::from_secs(20);
+const ANSWER_TIME: Duration = Duration::from_secs(1);
+const MOST_NOTES: usize = 20;
+
+/// One allowance of one team.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AllowanceUse {
+    /// Who has it.
+    pub team: Team,
+    /// What it is of.
+    pub resource: SharedResource,
+    /// Where it holds: `shard`, `node` or `cluster`.
+    pub per: &'static str,
+    /// The highest use in any such place.
+    pub used: u64,
+    /// The allowance.
+    pub amount: u64,
+    /// Whether more is refused.
+    pub is_enforced: bool,
+}
+
+/// The allowances of teams.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AllowanceUses {
+    /// By team and resource.
+    pub allowances: Vec<AllowanceUse>,
+    /// The nodes whose use is unknown.
+    pub unmeasured_nodes: Vec<NodeId>,
+}
+
+/// Copies the teams from the local catalog if they may have changed, and returns them.
+fn refresh(core: &BrokerCore) -> Result<Arc<KnownTeams>, Failure> {
+    core.catalog(|catalog| {
+        let mut teams = core.allowances.teams.write();
+        if !teams.is_of(catalog) {
+            *teams = Arc::new(KnownTeams::new(catalog, &core.options));
+            core.allowances.has_teams.store(teams.all().next().is_some(), Ordering::Relaxed);
+        }
+        Arc::clone(&*teams)
+    })
+}
+
+/// Adds a shard's counts to those of its node.
+fn merge(of_node: &mut UseCounts, of_shard: &UseCounts) {
+    for (key, amount) in of_shard {
+        let total = of_node.entry(key.clone()).or_default();
+        let is_by_shard = rule(key.1).counted_in == CountedIn::Shard;
+        *total = if is_by_shard { (*total).max(*amount) } else { *total + amount };
+    }
+}
+
+/// Counts in every replica, so that a new leader refuses at once what the old one did.
+async fn count_replicas(core: &BrokerCore, teams: &KnownTeams) -> Result<UseCounts, Failure> {
+    let has_teams = teams.all().next().is_some();
+    let shards = if has_teams { core.consensus.shards() } else { Vec::new() };
+    let topics = core.catalog(|catalog| teams_of_topics(teams, catalog))?;
+    core.allowances.counted.lock().retain(|id, _| shards.iter().any(|shard| shard.id() == *id));
+    let mut of_node = UseCounts::new();
+    for shard in shards {
+        let since_ms = core.env.clock.now_ms().saturating_sub(LEAST_IDLE_MS);
+        let counts = ReplicaCounter::run(teams, &shard, |counter| {
+            counter.groups();
+            counter.transactional_ids();
+            counter.open_transactions();
+            counter.partitions(&shard, &topics, since_ms);
+            counter.catalog(&topics);
+        });
+        merge(&mut of_node, &counts);
+        core.allowances.counted.lock().insert(shard.id(), counts);
+        yield_now().await;
+    }
+    Ok(of_node)
+}
+
+fn count_leases(allowances: &Allowances) -> UseCounts {
+    let mut leased = allowances.leased.lock();
+    leased.retain(|_, used| Arc::strong_count(used) > 1);
+    leased.iter().map(|(key, used)| (key.clone(), used.load(Ordering::Relaxed))).collect()
+}
+
+/// Names the teams that have used four fifths of an allowance.
+fn notes(teams: &KnownTeams, uses: &UseCounts) -> Vec<Note> {
+    let each = uses.iter().filter_map(|((team, resource), used)| {
+        let most = teams.amount(team, *resource).filter(|most| *used >= most - most / 5)?;
+        let effect = match teams.is_enforced(team) {
+            true => "Beyond the allowance, it gets no more",
+            false => "Nothing is refused until that command is run with --enforce",
+        };
+        Some(Note {
+            subject: format!("{resource} of {team}"),
+            message: format!("{}. {effect}", explain(*resource, *used, most)),
+        })
+    });
+    each.take(MOST_NOTES).collect()
+}
+
+async fn survey(core: &BrokerCore) -> Result<(), Failure> {
+    let teams = refresh(core)?;
+    let mut uses = count_replicas(core, &teams).await?;
+    uses.extend(count_leases(&core.allowances));
+    let lacks_files = uses.iter().any(|((team, resource), used)| {
+        *resource == SharedResource::SegmentFiles && *used >= teams.enforced(team, *resource)
+    });
+    core.allowances.lacks_files.store(lacks_files, Ordering::Relaxed);
+    core.allowances.round.fetch_add(1, Ordering::Release);
+    core.consensus.set_notes("allowances", notes(&teams, &uses));
+    let uses = uses.into_iter().map(|((team, resource), used)| (team, resource, used));
+    core.consensus.set_team_uses(uses.collect());
+    Ok(())
+}
+
+/// Surveys for ever, and follows the catalog in between.
+pub(crate) async fn run(core: &BrokerCore) {
+    let mut changes = core.notifier.catalog();
+    loop {
+        let began = Instant::now();
+        // A node without a catalog serves nothing either.
+        let _ = survey(core).await;
+        let next =
+            Instant::now() + (began.elapsed() * PAUSE_FACTOR).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+        while Instant::now() < next && timeout_at(next, changes.changed()).await.is_ok() {
+            let _ = refresh(core);
+        }
+    }
+}
+
+/// Returns every allowance, with the highest use that a node has found in its last survey.
+pub(crate) async fn list(core: &BrokerCore) -> Result<AllowanceUses, Failure> {
+    let teams = refresh(core)?;
+    let question = StatusRequest { with_team_uses: true, ..StatusRequest::default() };
+    let deadline = Instant::now() + ANSWER_TIME;
+    let nodes: Vec<NodeId> = core.peer_ids().chain([core.node]).collect();
+    let asked: Vec<_> =
+        nodes.iter().map(|node| core.consensus.node_report(*node, &question, deadline)).collect();
+    let reports = join_all(asked).await;
+    let mut listed = AllowanceUses::default();
+    let mut uses = UseCounts::new();
+    for (node, report) in nodes.into_iter().zip(reports) {
+        let report = report.unwrap_or_default();
+        if !report.features.iter().any(|name| name == Feature::Allowances.name()) {
+            listed.unmeasured_nodes.push(node);
+        }
+        for (team, resource, used) in report.team_uses {
+            let highest = uses.entry((team, resource)).or_default();
+            *highest = used.max(*highest);
+        }
+    }
+    // Under a default quota, a user is known only by its use.
+    let all: BTreeSet<&Team> = teams.all().chain(uses.keys().map(|(team, _)| team)).collect();
+    for team in all {
+        listed.allowances.extend(SharedResource::VALUES.iter().filter_map(|&resource| {
+            Some(AllowanceUse {
+                team: team.clone(),
+                resource,
+                per: rule(resource).counted_in.word(),
+                used: uses.get(&(team.clone(), resource)).copied().unwrap_or(0),
+                amount: teams.amount(team, resource)?,
+                is_enforced: teams.is_enforced(team),
+            })
+        }));
+    }
+    Ok(listed)
+}

@@ -1,0 +1,124 @@
+//! Admits producers, segment files, transactional ids and the parts of open transactions. All but
+//! the files become free by themselves, so their refusals ask for a retry.
+
+use std::sync::atomic::Ordering;
+
+use waymark_node_consensus::Shard;
+use waymark_node_state::access::SharedResource::{
+    PendingOffsets, Producers, SegmentFiles, TransactionEntries, TransactionalIds,
+};
+use waymark_node_state::access::is_audit_topic_id;
+use waymark_node_state::command::CommitOffsets;
+use waymark_node_state::transactions::Scope;
+use waymark_proto::failure::Failure;
+use waymark_proto::failure::FailureCode::{Overloaded, PolicyViolation, Throttled};
+use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
+
+use super::{Addition, Allowances, refusal, used};
+use crate::BrokerCore;
+use crate::producer_limit::LEAST_IDLE_MS;
+
+/// Admits a producer that has not written to a partition lately. The idle ones count for nobody,
+/// because a full shard lets them expire.
+pub(crate) fn admit_producer(
+    core: &BrokerCore,
+    shard: &Shard,
+    at: TopicPartition,
+    producer_id: i64,
+) -> Result<(), Failure> {
+    let Some(teams) = core.allowances.teams() else { return Ok(()) };
+    let since_ms = core.env.clock.now_ms().saturating_sub(LEAST_IDLE_MS);
+    let last_ms = shard.read(|state| state.last_append_ms(at, producer_id));
+    if last_ms >= Some(since_ms) || is_audit_topic_id(at.topic) {
+        return Ok(());
+    }
+    let Some(team) = core.topic_name(at.topic).and_then(|name| teams.of_name(&name)) else {
+        return Ok(());
+    };
+    let addition =
+        Addition { team, shard: shard.id(), amounts: &[(Producers, 1)], code: Throttled };
+    core.allowances.admit(&teams, &addition)
+}
+
+/// Refuses records for a topic whose team has used up its segment files.
+pub(crate) fn check_segment_files(core: &BrokerCore, topic: TopicId) -> Result<(), Failure> {
+    if !core.allowances.lacks_files.load(Ordering::Relaxed) || is_audit_topic_id(topic) {
+        return Ok(());
+    }
+    let Some(teams) = core.allowances.teams() else { return Ok(()) };
+    let Some(team) = core.topic_name(topic).and_then(|name| teams.of_name(&name)) else {
+        return Ok(());
+    };
+    let most = teams.enforced(&team, SegmentFiles);
+    let key = (team, SegmentFiles);
+    // Files are counted over all shards, so any one will do.
+    let files = used(&core.allowances.counted.lock(), &key, ShardId::CATALOG);
+    if files < most { Ok(()) } else { Err(refusal(PolicyViolation, &key, files, most)) }
+}
+
+impl Allowances {
+    pub(crate) fn admit_transactional_id(
+        &self,
+        shard: &Shard,
+        id: &str,
+        principal: &str,
+    ) -> Result<(), Failure> {
+        let Some(teams) = self.teams() else { return Ok(()) };
+        let is_new = shard.read(|state| state.transactional_id(id).is_none());
+        let Some(team) = teams.of(id, principal).filter(|_| is_new) else { return Ok(()) };
+        let amounts = &[(TransactionalIds, 1)];
+        let addition = Addition { team, shard: shard.id(), amounts, code: Overloaded };
+        self.admit_or_recount(&teams, &addition, shard, |counter| counter.transactional_ids())
+    }
+
+    /// Returns a test for whether an id, with its principal, is of the same team as this one.
+    pub(crate) fn same_team(
+        &self,
+        id: &str,
+        principal: &str,
+    ) -> impl Fn(&str, &str) -> bool + use<> {
+        let teams = self.teams.read().clone();
+        let own = teams.of(id, principal);
+        move |id: &str, principal: &str| own.is_some() && teams.of(id, principal) == own
+    }
+
+    /// Admits partitions and groups to a transaction, by the local replica of its coordinator.
+    pub(crate) fn admit_scope(
+        &self,
+        coordinator: impl FnOnce() -> Option<Shard>,
+        id: &str,
+        scope: &Scope,
+    ) -> Result<(), Failure> {
+        let Some(teams) = self.teams() else { return Ok(()) };
+        let Some(shard) = coordinator() else { return Ok(()) };
+        let found = shard.read(|state| {
+            let known = state.transactional_id(id)?;
+            let added = known.open().map_or(scope.entries(), |open| {
+                scope.partitions.difference(&open.scope.partitions).count()
+                    + scope.groups.difference(&open.scope.groups).count()
+            });
+            Some((teams.of(id, known.client.principal())?, added as u64))
+        });
+        let Some((team, added)) = found else { return Ok(()) };
+        let amounts = &[(TransactionEntries, added)];
+        let addition = Addition { team, shard: shard.id(), amounts, code: Overloaded };
+        self.admit_or_recount(&teams, &addition, &shard, |counter| counter.open_transactions())
+    }
+
+    /// Admits the offsets of a transaction, as pending and as committed ones.
+    pub(crate) fn admit_pending(
+        &self,
+        shard: &Shard,
+        commit: &CommitOffsets,
+    ) -> Result<(), Failure> {
+        let Some(teams) = self.teams() else { return Ok(()) };
+        let name = &commit.group;
+        let team =
+            shard.read(|state| teams.of_group(name, state.group(name), commit.actor.principal()));
+        let Some(team) = team else { return Ok(()) };
+        let amounts = &[(PendingOffsets, commit.items.len() as u64)];
+        let addition = Addition { team, shard: shard.id(), amounts, code: Overloaded };
+        self.admit_or_recount(&teams, &addition, shard, |counter| counter.open_transactions())?;
+        self.admit_commit(shard, commit)
+    }
+}
