@@ -52,7 +52,8 @@ impl CommittedOffset {
 /// The committed offsets of all groups of a shard. Groups without offsets have no entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Offsets {
-    pub(crate) groups: BTreeMap<String, BTreeMap<TopicPartition, CommittedOffset>>,
+    /// Boxed, because most places in a small map's nodes are empty.
+    pub(crate) groups: BTreeMap<String, BTreeMap<TopicPartition, Box<CommittedOffset>>>,
     /// Rows changed since the last drain.
     pub(crate) dirty: BTreeMap<String, BTreeSet<TopicPartition>>,
     pub(crate) pending: PendingOffsets,
@@ -95,7 +96,7 @@ impl Offsets {
             {
                 return Err(TransactionRefusal::OffsetPending.into());
             }
-            judge(stored.and_then(|group| group.get(&item.at)), item, command)
+            judge(stored.and_then(|group| group.get(&item.at)).map(Box::as_ref), item, command)
         };
         let mut verdicts: Vec<Result<(), Refusal>> =
             command.items.iter().enumerate().map(judge).collect();
@@ -143,7 +144,7 @@ impl Offsets {
                 highest_seq: line_seq.max(highest_before),
                 origin: None,
             };
-            let is_new = group.insert(at, now).is_none();
+            let is_new = group.insert(at, Box::new(now)).is_none();
             if is_new || !mutants::planted!("only-first-commit-is-kept") {
                 dirty.insert(at);
             }
@@ -184,7 +185,7 @@ impl Offsets {
             highest_seq: stored.get(&at).map_or(0, |old| old.highest_seq),
             origin: None,
         };
-        stored.insert(at, now);
+        stored.insert(at, Box::new(now));
         self.dirty.entry(group.to_owned()).or_default().insert(at);
     }
 

@@ -64,7 +64,8 @@ impl Samples {
 /// Earlier measurements of the groups that this node coordinates.
 #[derive(Debug, Default)]
 pub(super) struct Measured {
-    samples: BTreeMap<String, BTreeMap<TopicPartition, Samples>>,
+    /// Sorted by partition. A small map would take three times the memory.
+    samples: BTreeMap<String, Vec<(TopicPartition, Samples)>>,
     /// The latest measurement of each group, for the metrics.
     pub(super) last: BTreeMap<String, GroupLag>,
     /// The group partitions whose imminent record loss has already been logged.
@@ -173,15 +174,18 @@ impl BrokerCore {
         let fill = |lag: Result<GroupLag, Failure>| {
             let mut lag = lag?;
             lag.measured_ms = now_ms;
+            let samples = measured.samples.entry(lag.group.clone()).or_default();
+            samples.reserve_exact(lag.partitions.len().saturating_sub(samples.len()));
             for partition in &mut lag.partitions {
                 let key = (partition.at, partition.committed.unwrap_or(0));
                 let Some(position) = positions.get(&key) else { continue };
                 fill(partition, position, now_ms);
-                let samples = measured.samples.entry(lag.group.clone()).or_default();
                 let records = partition.records.unwrap_or_default();
-                let first = Samples::first(now, records);
-                let sample = samples.entry(partition.at).or_insert(first);
-                partition.catching_up = sample.record(now, records);
+                let index = samples.partition_point(|(at, _)| *at < partition.at);
+                if samples.get(index).is_none_or(|(at, _)| *at != partition.at) {
+                    samples.insert(index, (partition.at, Samples::first(now, records)));
+                }
+                partition.catching_up = samples[index].1.record(now, records);
             }
             Ok(lag)
         };

@@ -145,12 +145,20 @@ pub struct Events {
 impl Events {
     pub(super) fn push(&mut self, event: Event) {
         self.dirty.insert(self.next);
-        self.kept.push_back(event);
+        self.keep(event);
         self.next += 1;
         while self.kept.len() > MAX_EVENTS {
             self.dirty.insert(self.first());
             self.kept.pop_front();
         }
+    }
+
+    fn keep(&mut self, event: Event) {
+        // Many groups never have more than their creation.
+        if self.kept.is_empty() {
+            self.kept.reserve_exact(1);
+        }
+        self.kept.push_back(event);
     }
 
     fn first(&self) -> u64 {
@@ -178,7 +186,7 @@ impl Events {
     pub(crate) fn restore(&mut self, number: u64, event: Event) -> bool {
         let follows = self.kept.is_empty() || number == self.next;
         self.next = number + 1;
-        self.kept.push_back(event);
+        self.keep(event);
         follows
     }
 

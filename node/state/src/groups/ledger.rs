@@ -114,7 +114,7 @@ impl Ledger {
         }
         fact.sequence = self.next;
         self.next += 1;
-        let facts = self.partitions.entry(at).or_default();
+        let facts = self.partitions.entry(at).or_insert_with(no_facts);
         if let Some(last) = facts.back().filter(|last| last.actor == fact.actor) {
             fact.actor = Arc::clone(&last.actor);
         }
@@ -246,7 +246,7 @@ impl Ledger {
             let last = self.folded.entry(at).or_insert(fact.time_ms);
             *last = fact.time_ms.max(*last);
         }
-        let facts = self.partitions.entry(at).or_default();
+        let facts = self.partitions.entry(at).or_insert_with(no_facts);
         if let Some(last) = facts.back().filter(|last| last.actor == fact.actor) {
             fact.actor = Arc::clone(&last.actor);
         }
@@ -269,6 +269,11 @@ impl Ledger {
     pub fn is_cut_before(&self, at: TopicPartition, fact: &LedgerFact) -> bool {
         self.cut.contains(&at) && self.partitions.get(&at).is_some_and(|all| is_oldest(all, fact))
     }
+}
+
+/// By default the first fact would take the room of four, and an idle group may never have more.
+fn no_facts() -> VecDeque<LedgerFact> {
+    VecDeque::with_capacity(1)
 }
 
 fn last_folded(facts: &VecDeque<LedgerFact>) -> Option<i64> {

@@ -20,7 +20,10 @@ pub(super) fn drain(offsets: &mut Offsets, rows: &mut Vec<Row>) {
         }
         for at in partitions {
             let key = KeyWriter::new(OFFSET).text(&name).partition(at).finish();
-            rows.push(row(key, group.and_then(|group| group.get(&at)).map(to_stored)));
+            rows.push(row(
+                key,
+                group.and_then(|group| group.get(&at)).map(Box::as_ref).map(to_stored),
+            ));
         }
     }
     // Keys begin with the length of the group's name, so they do not sort as the names do.
@@ -55,6 +58,6 @@ pub(super) fn load(offsets: &mut Offsets, key: &[u8], value: &[u8]) -> Result<()
         highest_seq: message.highest_seq,
         origin: message.origin.map(origin),
     };
-    offsets.groups.entry(group.to_owned()).or_default().insert(at, offset);
+    offsets.groups.entry(group.to_owned()).or_default().insert(at, Box::new(offset));
     Ok(())
 }

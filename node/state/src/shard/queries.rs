@@ -64,13 +64,13 @@ impl ShardState {
     /// A group's progress in one partition; `None`: never committed.
     #[must_use]
     pub fn committed(&self, group: &str, at: TopicPartition) -> Option<&CommittedOffset> {
-        self.groups.offsets.groups.get(group)?.get(&at).filter(|stored| stored.is_position())
+        self.stored_commit(group, at).filter(|stored| stored.is_position())
     }
 
     /// Like [`ShardState::committed`], but also a negative offset of Kafka's clients.
     #[must_use]
     pub fn stored_commit(&self, group: &str, at: TopicPartition) -> Option<&CommittedOffset> {
-        self.groups.offsets.groups.get(group)?.get(&at)
+        self.groups.offsets.groups.get(group)?.get(&at).map(Box::as_ref)
     }
 
     /// The groups with pending offsets, each with their number.
@@ -95,7 +95,7 @@ impl ShardState {
         group: &str,
     ) -> impl Iterator<Item = (TopicPartition, &CommittedOffset)> {
         let offsets = &self.groups.offsets.groups;
-        offsets.get(group).into_iter().flatten().map(|(at, offset)| (*at, offset))
+        offsets.get(group).into_iter().flatten().map(|(at, offset)| (*at, &**offset))
     }
 
     /// Groups of this shard, in the order of their names.
