@@ -78,6 +78,7 @@ pub use admin::{
     ReplicaComparison, ReplicaDigest, ResetScope, ResetTo, Revocation, ServerInfo, StateVerdict,
     TopicConfig, TopicDescription, TopicListing, UpgradeDescription,
 };
+pub use admin::{Allowance, AllowanceChange, AllowanceList, LimitChange, TenantUsage};
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use admin::{AuditEntries, AuditEntry, AuditSearch};
@@ -102,7 +103,6 @@ pub use admin::{
     RedriveOptions, RedriveReport, ShareCounts, ShareGroupLag,
 };
 pub use admin::{Grant, Role};
-pub use admin::{LimitChange, TenantUsage};
 pub use admin::{MirrorCalls, PartialFailure, ShardReader};
 pub use admin::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
 pub use admin::{

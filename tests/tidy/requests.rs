@@ -18,6 +18,8 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("Acl", "access.rs", "principal deny operation resource_type name prefixed"),
     ("TestAclsRequest", "access.rs", "principal operation resource_type name"),
     ("SetLimitRequest", "limits.rs", "prefix max_partitions max_stored_bytes"),
+    ("SetAllowancesRequest", "limits.rs", "prefix user amounts enforced"),
+    ("AllowanceAmount", "limits.rs", "resource amount"),
     ("SetQuotaRequest", "access.rs", "quota"),
     ("Quota", "access.rs", "user client_id producer_byte_rate consumer_byte_rate request_rate"),
     ("RotatePasswordRequest", "rotation.rs", "name password keep_old_ms"),

@@ -68,7 +68,7 @@ impl LimitChange {
     }
 }
 
-fn service(link: &NodeLink) -> LimitServiceClient<Channel> {
+pub(super) fn service(link: &NodeLink) -> LimitServiceClient<Channel> {
     LimitServiceClient::new(link.channel.clone())
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
 }

@@ -15,6 +15,7 @@
 //! - `audit` enables and disables the audit topic; `audit_search` finds its records.
 //! - `backup` reads the files of a shard.
 //! - `limits`: the limits of tenants, and their use.
+//! - `allowances`: how much each team may have of what all share.
 //! - `bucket` describes tiered topics, and checks and claims the bucket.
 //! - `bundles` verifies and repairs offloaded records.
 //! - `compaction` describes compacted topics, and erases a key.
@@ -25,6 +26,7 @@
 
 mod access;
 mod acl;
+mod allowances;
 mod audit;
 #[cfg(feature = "cli")]
 mod audit_search;
@@ -61,6 +63,7 @@ use parking_lot::Mutex;
 
 pub use access::{AccessChanged, HistoryEntry, Quota, User};
 pub use acl::{Acl, AclList, AclOperation, AclResource, AclTest};
+pub use allowances::{Allowance, AllowanceChange, AllowanceList};
 pub use audit::{AUDIT_TOPIC, AuditStatus};
 #[cfg(feature = "cli")]
 pub use audit_search::{AuditEntries, AuditEntry, AuditSearch};

@@ -129,6 +129,8 @@ const METHODS: &[(&str, Method)] = &[
     ("/waymark.v1.GroupService/UndoOffsets", change("undo_offsets")),
     ("/waymark.v1.LimitService/ListLimits", here("list_limits", false)),
     ("/waymark.v1.LimitService/SetLimit", here("set_limit", true)),
+    ("/waymark.v1.LimitService/ListAllowances", here("list_allowances", false)),
+    ("/waymark.v1.LimitService/SetAllowances", here("set_allowances", true)),
     ("/waymark.v1.MirrorService/ChangeMirror", change("change_mirror")),
     ("/waymark.v1.MirrorService/ConfirmVerified", change("confirm_verified")),
     ("/waymark.v1.MirrorService/DescribeMirroredOffsets", read("describe_mirrored_offsets")),

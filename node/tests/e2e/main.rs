@@ -14,6 +14,7 @@ macro_rules! skipped {
 }
 
 mod admin;
+mod allowances;
 mod audit_topic;
 mod backup;
 mod backup_damage;

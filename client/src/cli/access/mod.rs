@@ -1,10 +1,12 @@
 //! `user`, `acl`, `role` and `quota`: who may do what, and how fast.
 
 mod acl;
+mod allowances;
 mod audit;
 mod changed;
 mod grant;
 mod quota;
+mod quota_values;
 mod role;
 mod user;
 

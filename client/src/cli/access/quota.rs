@@ -4,7 +4,9 @@ use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
 use waymark_proto::printable::printable;
 
+use super::allowances::{self, AllowanceArguments, TeamArguments};
 use super::changed::report;
+use super::quota_values::{DEFAULT, size, topic_prefix};
 use super::user::user_name;
 use crate::ErrorCode;
 use crate::admin::{Admin, LimitChange, Quota, TenantUsage};
@@ -12,8 +14,6 @@ use crate::cli::exit::{EXIT_CODES, Exit, Failure};
 use crate::cli::output::{Output, or_dash, rendered, table};
 use crate::cli::size_arg::bytes;
 
-/// The name that stands for the default on the command line.
-const DEFAULT: &str = "*";
 /// The arguments that a limit of a tenant does not have.
 const OF_RATES: [&str; 5] =
     ["user", "client_id", "producer_byte_rate", "consumer_byte_rate", "request_rate"];
@@ -26,6 +26,11 @@ pub(in crate::cli) enum QuotaCommand {
     /// List the quotas, and the limits of tenants with their use
     #[command(after_help = EXIT_CODES)]
     List,
+    /// Show how many groups, producers, schemas and the like each team may have, and its use
+    #[command(after_help = EXIT_CODES)]
+    Allowances(TeamArguments),
+    /// Change the allowances of a prefix or a user, or say whether they are enforced
+    SetAllowance(AllowanceArguments),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -57,26 +62,6 @@ pub(in crate::cli) struct QuotaArguments {
     /// Bytes that they may have in one replica and in the bucket, such as 500GiB
     #[arg(long, group = "rates", conflicts_with_all = OF_RATES, value_name = "BYTES", value_parser = bytes)]
     stored_bytes: Option<i64>,
-}
-
-/// Takes a prefix also as `acl` writes it, with a star at its end.
-fn topic_prefix(text: &str) -> Result<String, &'static str> {
-    let prefix = text.strip_suffix('*').unwrap_or(text);
-    let why = "write the start of the topics' names, such as payments-";
-    Some(prefix.to_owned()).filter(|prefix| !prefix.is_empty()).ok_or(why)
-}
-
-/// Writes bytes in the largest binary unit, rounded down to a tenth.
-fn size(bytes: i64) -> String {
-    let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
-    let Some((unit, shift)) = units.into_iter().find(|(_, shift)| bytes >> shift > 0) else {
-        return format!("{bytes} B");
-    };
-    let tenths = (i128::from(bytes) * 10) >> shift;
-    match tenths % 10 {
-        0 => format!("{} {unit}", tenths / 10),
-        tenth => format!("{}.{tenth} {unit}", tenths / 10),
-    }
 }
 
 fn tenant_rows(tenants: &[TenantUsage]) -> String {
@@ -164,7 +149,12 @@ pub(super) async fn run(
     admin: &Admin,
     out: &mut Output,
 ) -> Result<Exit, Failure> {
-    let QuotaCommand::Set(given) = command else { return list(admin, out).await };
+    let given = match command {
+        QuotaCommand::Set(given) => given,
+        QuotaCommand::List => return list(admin, out).await,
+        QuotaCommand::Allowances(team) => return allowances::show(&team, admin, out).await,
+        QuotaCommand::SetAllowance(given) => return allowances::set(given, admin, out).await,
+    };
     if let Some(prefix) = &given.prefix {
         return set_limit(prefix, &given, admin, out).await;
     }
@@ -185,21 +175,4 @@ pub(super) async fn run(
     now.retain(|it| (&it.user, &it.client_id) == (&quota.user, &quota.client_id));
     let text = if now.is_empty() { "it has no quota now".to_owned() } else { rows(&now) };
     report(out, &changed, json!({ "quotas": now }), &text)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_size_is_never_rounded_up_to_its_limit() {
-        let sizes = [0, 1023, 1536, (1 << 30) - 1, 5 << 40].map(size);
-        assert_eq!(sizes, ["0 B", "1023 B", "1.5 KiB", "1023.9 MiB", "5 TiB"]);
-    }
-
-    #[test]
-    fn a_prefix_may_end_with_a_star_but_never_covers_everything() {
-        assert_eq!(topic_prefix("a-*"), topic_prefix("a-"));
-        assert!(topic_prefix("*").is_err() && topic_prefix("").is_err());
-    }
 }

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use waymark_node_state::access::{ANONYMOUS, SharedResource, Team};
+use waymark_proto::failure::{Failure, FailureCode};
 
-use super::Allowances;
 use super::teams::KnownTeams;
+use super::{Allowances, refusal};
 use crate::BrokerCore;
 
 /// One holder's part of its team's use. The default belongs to no team.
@@ -61,6 +62,19 @@ impl Allowances {
             Some((Arc::clone(leased.entry((team, resource)).or_default()), most))
         });
         TeamLease { of_team, held: 0, round }
+    }
+
+    /// Returns the lease of one more erasure in this topic, if its team has room.
+    pub(crate) fn erasure(&self, topic: &str) -> Result<TeamLease, Failure> {
+        let mut lease = self.lease(SharedResource::Erasures, |teams| teams.of_name(topic));
+        let team = self.teams().and_then(|teams| teams.of_name(topic));
+        let most = lease.of_team.as_ref().map_or(0, |(_, most)| *most);
+        match (lease.hold(1), team) {
+            (None, Some(team)) => {
+                Err(refusal(FailureCode::Overloaded, &(team, SharedResource::Erasures), most, most))
+            }
+            _ => Ok(lease),
+        }
     }
 
     /// Returns the lease of a fetch session that begins with this topic.

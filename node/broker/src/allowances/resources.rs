@@ -47,6 +47,7 @@ pub(super) fn rule(resource: SharedResource) -> ResourceRule {
         Is::SegmentFiles => (Node, false, "Raise segment.ms and segment.bytes and delete records"),
         Is::Acls => (Cluster, false, "Use roles and prefixes"),
         Is::FetchSessions => (Node, true, "Stop unused consumers"),
+        Is::Erasures => (Node, false, "Wait for the earlier erasures"),
     };
     ResourceRule { counted_in, has_user, cure }
 }
@@ -74,6 +75,7 @@ pub(super) fn default_amount(resource: SharedResource, options: &BrokerOptions) 
         Is::SegmentFiles => 50_000,
         Is::Acls => MAX_OWNED_ACLS as u64,
         Is::FetchSessions => 250,
+        Is::Erasures => 16,
     }
 }
 

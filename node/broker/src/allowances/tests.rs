@@ -6,7 +6,8 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 use waymark_node_base::mutants;
 use waymark_node_state::access::{
-    ANONYMOUS, AccessChange, AllowanceChange, AuditRecord, QuotaEntity, Rate, SharedResource, Team,
+    ANONYMOUS, AccessChange, Acl, AllowanceChange, AuditRecord, Operation, QuotaEntity, Rate,
+    ResourceType, SharedResource, Team,
 };
 use waymark_node_state::command::{CommitOffsets, OffsetCommit};
 use waymark_node_state::groups::Actor;
@@ -191,4 +192,32 @@ async fn a_fetch_session_counts_until_it_ends() {
     assert!(lease("other").hold(1).is_some());
     drop(first);
     assert_eq!(lease("orders").hold(1), Some(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_owner_adds_no_acl_beyond_the_allowance() {
+    let node = team_with(SharedResource::Acls, 1).await;
+    for (name, passes) in [("ord1", true), ("ord1", true), ("ord2", false)] {
+        let add = vec![Acl {
+            principal: "User:ann".to_owned(),
+            kind: ResourceType::Topic,
+            is_prefixed: false,
+            name: name.to_owned(),
+            operation: Operation::Read,
+            denies: false,
+        }];
+        let change =
+            AccessChange::OwnedAcls { prefixes: vec!["ord".to_owned()], add, remove: Vec::new() };
+        let done = node.broker.change(change, AuditRecord::default(), deadline()).await;
+        assert_eq!(done.is_ok(), passes, "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_team_with_waiting_erasures_holds_up_only_its_own() {
+    let node = team_with(SharedResource::Erasures, 1).await;
+    let erase = |topic: &str| node.broker.core.allowances.erasure(topic);
+    let _waiting = erase("orders").unwrap();
+    assert_eq!(erase("orders").unwrap_err().code, Overloaded);
+    assert!(erase("other").is_ok());
 }

@@ -30,7 +30,9 @@ impl ErasureAdmin for Broker {
                        it, but also removes the older records of every other key";
             return Err(failure(FailureCode::PolicyViolation, why));
         }
-        self.core.erasures.await_outcome(erasure, deadline).await
+        let topic = self.core.topic_name(erasure.at.topic).unwrap_or_default();
+        let lease = self.core.allowances.erasure(&topic);
+        self.core.erasures.await_outcome(erasure, lease, deadline).await
     }
 
     async fn erase_files(

@@ -19,7 +19,6 @@ use waymark_proto::ids::TopicPartition;
 
 use super::pass::{DatedBatch, Pass, PassError};
 use super::plan::{CompactedLog, Limit};
-use crate::Broker;
 use crate::admin::{ErasureProgress, KeyErasure};
 use crate::logs::Append;
 use crate::old_versions;
@@ -27,6 +26,7 @@ use crate::refusal::failure;
 use crate::retention::PROPOSAL_TIME;
 use crate::tenants::Writer;
 use crate::tiering::sweep_after_erasure;
+use crate::{Broker, TeamLease};
 
 /// The most erasures that a node remembers, finished or not.
 const MOST_ERASURES: usize = 64;
@@ -36,52 +36,64 @@ type ProgressSender = watch::Sender<Option<ErasureProgress>>;
 /// The erasures of this node, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Erasures {
-    queue: Mutex<VecDeque<(KeyErasure, ProgressSender)>>,
+    queue: Mutex<VecDeque<(KeyErasure, ProgressSender, TeamLease)>>,
     pub(super) arrived: Notify,
 }
 
 impl Erasures {
     /// Queues an erasure unless it is known, and waits for its outcome until the deadline. The next
-    /// call after an outcome begins again.
+    /// call after an outcome begins again. Only a new erasure needs the lease.
     pub(super) async fn await_outcome(
         &self,
         erasure: KeyErasure,
+        lease: Result<TeamLease, Failure>,
         deadline: Instant,
     ) -> Result<ErasureProgress, Failure> {
-        let mut outcome = self.find_or_add(&erasure)?;
+        let mut outcome = self.find_or_add(&erasure, lease)?;
         let ended = timeout_at(deadline, outcome.wait_for(Option::is_some)).await;
         let Some(progress) = ended.ok().and_then(|ended| ended.ok()?.clone()) else {
             let pending = Some("its leader is still compacting".to_owned());
             return Ok(ErasureProgress { pending, ..ErasureProgress::default() });
         };
-        self.queue.lock().retain(|(known, _)| *known != erasure);
+        self.queue.lock().retain(|(known, ..)| *known != erasure);
         Ok(progress)
     }
 
     fn find_or_add(
         &self,
         erasure: &KeyErasure,
+        lease: Result<TeamLease, Failure>,
     ) -> Result<watch::Receiver<Option<ErasureProgress>>, Failure> {
         let mut queue = self.queue.lock();
-        if let Some((_, outcome)) = queue.iter().find(|(known, _)| known == erasure) {
+        if let Some((_, outcome, _)) = queue.iter().find(|(known, ..)| known == erasure) {
             return Ok(outcome.subscribe());
         }
+        let lease = lease?;
         if queue.len() >= MOST_ERASURES {
-            let finished = queue.iter().position(|(_, outcome)| outcome.borrow().is_some());
+            let finished = queue.iter().position(|(_, outcome, _)| outcome.borrow().is_some());
             let why = format!("{MOST_ERASURES} erasures wait at this node: try again later");
             queue.remove(finished.ok_or_else(|| failure(FailureCode::Overloaded, why))?);
         }
         let (outcome, receiver) = watch::channel(None);
         // A slice would keep the caller's whole message alive.
         let key = Bytes::copy_from_slice(&erasure.key);
-        queue.push_back((KeyErasure { key, ..*erasure }, outcome));
+        queue.push_back((KeyErasure { key, ..*erasure }, outcome, lease));
         self.arrived.notify_one();
         Ok(receiver)
     }
 
     fn waiting(&self) -> Vec<(KeyErasure, ProgressSender)> {
         let queue = self.queue.lock();
-        queue.iter().filter(|(_, outcome)| outcome.borrow().is_none()).cloned().collect()
+        let waiting = queue.iter().filter(|(_, outcome, _)| outcome.borrow().is_none());
+        waiting.map(|(erasure, outcome, _)| (erasure.clone(), outcome.clone())).collect()
+    }
+
+    /// An outcome that nobody fetches must not count for its team.
+    fn end_lease(&self, erasure: &KeyErasure) {
+        let mut queue = self.queue.lock();
+        if let Some((.., lease)) = queue.iter_mut().find(|(known, ..)| known == erasure) {
+            *lease = TeamLease::default();
+        }
     }
 }
 
@@ -97,6 +109,7 @@ pub(super) async fn run_waiting(broker: &Broker) {
             }
             Err(failure) => Some(failure.to_string()),
         };
+        broker.core.erasures.end_lease(&erasure);
         outcome.send_replace(Some(progress));
     }
 }

@@ -148,6 +148,8 @@ pub(super) const ALL: &[&str] = &[
     "waymark quota set --user billing --producer-byte-rate 10MiB",
     "waymark quota list",
     "waymark quota set --prefix payments- --partitions 200 --stored-bytes 500GiB",
+    "waymark quota allowances --prefix payments-",
+    "waymark quota set-allowance --prefix payments- groups=50000 --enforce",
     "waymark audit enable",
     "waymark audit disable",
     "waymark audit status",

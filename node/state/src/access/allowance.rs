@@ -15,6 +15,7 @@ numbered! {
         TransactionEntries = 8 "transaction-entries", PendingOffsets = 9 "pending-offsets",
         SchemaBytes = 10 "schema-bytes", Partitions = 11 "partitions",
         SegmentFiles = 12 "segment-files", Acls = 13 "acls", FetchSessions = 14 "fetch-sessions",
+        Erasures = 15 "erasures",
     }
 }
 

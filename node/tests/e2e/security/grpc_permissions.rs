@@ -86,6 +86,8 @@ fn of_cluster() -> GrpcRows {
         row!("alter acls|alter cluster", "AccessService/AlterAcls", AlterAclsRequest, remove: vec![acl]),
         row!("", "LimitService/ListLimits", ListLimitsRequest),
         row!("alter-configs cluster", "LimitService/SetLimit", SetLimitRequest, prefix: "nobody-".into(), max_partitions: Some(1)),
+        row!("", "LimitService/ListAllowances", ListAllowancesRequest),
+        row!("alter-configs cluster", "LimitService/SetAllowances", SetAllowancesRequest, prefix: Some("nobody-".into()), enforced: Some(true)),
         row!("describe cluster", "AuditService/DescribeAudit", DescribeAuditRequest),
         row!("alter cluster", "AuditService/EnableAudit", EnableAuditRequest),
         row!("alter cluster", "AuditService/DisableAudit", DisableAuditRequest),

@@ -77,5 +77,11 @@ pub(super) async fn limit(caller: &mut FieldCaller, name: &str) -> Checked {
     let own = all.tenants.iter().find(|tenant| tenant.prefix == prefix);
     let stored = own.and_then(|tenant| tenant.max_partitions.zip(tenant.max_stored_bytes));
     same(&stored, &Some((producer, consumer)), "a limit is not stored")?;
+    let amounts = vec![v1!(AllowanceAmount { resource: "groups", amount: producer })];
+    caller.send(&v1!(SetAllowancesRequest { prefix: prefix.clone(), amounts: amounts })).await?;
+    caller.send(&v1!(SetAllowancesRequest { user: name.to_owned(), enforced: true })).await?;
+    let all: v1::ListAllowancesResponse = caller.ask(&v1::ListAllowancesRequest {}).await?;
+    let own = all.allowances.iter().find(|one| one.prefix.as_ref() == Some(&prefix));
+    same(&own.map(|one| one.amount), &Some(producer), "an allowance is not stored")?;
     caller.send(&set(0, 0)).await
 }
