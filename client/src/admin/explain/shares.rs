@@ -51,6 +51,11 @@ fn counted(ShareCounts { locked, waiting, dead, .. }: ShareCounts) -> String {
 
 /// Finds the partitions whose unfinished records keep later ones from being delivered.
 fn paused(share: &ShareGroupLag, settings: &GroupSettings) -> Option<Finding> {
+    // Delayed records count as waiting but not against the limit, so only the leader can tell.
+    let delay = settings.value("share.delivery.delay.ms").and_then(|ms| ms.parse::<i64>().ok());
+    if delay.is_some_and(|ms| ms > 0) {
+        return None;
+    }
     let limit: i64 = settings.value(LOCK_LIMIT)?.parse().ok()?;
     let mut those = Vec::new();
     let mut sum = ShareCounts::default();
