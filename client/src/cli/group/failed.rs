@@ -9,7 +9,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use super::super::Context;
 use super::super::output::{or_dash, printable, rendered, table};
 use super::super::reading::{JsonRecord, RecordDecoder, ShownPart, ShownRecord};
-use super::redrive::refused;
+use super::redrive::{note_unwritten, refused, unwritten_letters};
 use super::{EXIT_CODES, Exit, Failure};
 use crate::admin::words::{count, rfc3339};
 use crate::{FailedJob, FailedJobSelection, FailedJobs, LetterCause};
@@ -64,9 +64,9 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let admin = context.global.connect().await?.admin();
     let selection = FailedJobSelection { topic, skip, limit, ..FailedJobSelection::default() };
+    let waiting = unwritten_letters(&admin, &group).await?;
     let found = admin.failed_jobs(&group, &selection).await;
     let found = found.map_err(|error| refused(&group, &error))?;
-    let waiting = admin.share_group_lag(&group).await?.total().dead;
     let decoder = RecordDecoder {
         admin,
         schemas: Arc::default(),
@@ -88,13 +88,7 @@ pub(super) async fn run(
         FailedOutput { group: &group, letter_topic: &found.topic, total: found.total, jobs };
     context.out.either(&output, |_| text(&group, &found, &records))?;
     context.out.flush()?;
-    if waiting > 0 {
-        let explain = SuggestedCommand::new("group explain").operand(&group);
-        let jobs = count(waiting, "job");
-        print_note!(
-            "note: the list lacks {jobs} whose letters are not written yet; see why with: {explain}"
-        );
-    }
+    note_unwritten(&group, waiting);
     if found.total > 0 && !context.out.is_json() {
         let mut redrive = SuggestedCommand::new("group redrive").operand(&group);
         if let Some(topic) = &selection.topic {

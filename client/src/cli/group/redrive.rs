@@ -7,6 +7,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use super::super::Context;
 use super::super::output::{printable, rendered, table};
 use super::{EXIT_CODES, Exit, Failure, about};
+use crate::admin::Admin;
 use crate::admin::words::count;
 use crate::error::Error;
 use crate::{CopyAction, RedriveOptions, RedriveReport};
@@ -62,6 +63,7 @@ pub(super) async fn run(
     let admin = context.global.connect().await?.admin();
     let patience = context.global.timeout;
     let options = RedriveOptions { dry_run, topic, patience, letter, copies };
+    let waiting = if letter.is_none() { unwritten_letters(&admin, &group).await? } else { 0 };
     let report = admin.redrive_in_steps(&group, options).await;
     let report = report.map_err(|failed| refused(&group, &failed.error).after(failed.done))?;
     let full = (report.remaining > 0).then(|| {
@@ -70,11 +72,28 @@ pub(super) async fn run(
     });
     let why = Vec::from_iter(full.into_iter().chain(about_gone(arguments, &report))).join("; ");
     context.out.either(&RedriveOutput { group, dry_run, report }, text)?;
+    context.out.flush()?;
+    note_unwritten(&arguments.group, waiting);
     if dry_run && !why.is_empty() {
-        context.out.flush()?;
         print_note!("note: the redrive would fail: {why}");
     }
     context.finished((!dry_run && !why.is_empty()).then(|| Failure::new(Exit::Refused, why)))
+}
+
+/// Call it before reading the letters, or one that is written in between goes unmentioned.
+pub(super) async fn unwritten_letters(admin: &Admin, group: &str) -> Result<i64, Failure> {
+    let share = Box::pin(admin.share_group_lag(group)).await;
+    Ok(share.map_err(|error| about(group, &error))?.total().dead)
+}
+
+pub(super) fn note_unwritten(group: &str, letters: i64) {
+    if letters > 0 {
+        let explain = SuggestedCommand::new("group explain").operand(group);
+        let jobs = count(letters, "failed job");
+        print_note!(
+            "note: {jobs} had no letter yet, and may be missing here; see why with: {explain}"
+        );
+    }
 }
 
 /// Says what can be done about the originals that are gone.

@@ -33,6 +33,11 @@ async fn letters_wait_for_a_missing_topic_and_health_explain_and_the_metrics_say
     expect(&cluster, "group describe workers", 0, "dead letters have to wait");
     expect(&cluster, "group explain workers", 0, "100 dead letters cannot be written");
     expect(&cluster, "group explain workers", 0, "jobs/0 is paused at the limit of 100");
+    cluster.run("topic create earlier -p 1");
+    for command in ["failed", "redrive --dry-run"] {
+        let words = format!("group {command} workers --from-topic earlier");
+        expect(&cluster, &words, 0, "100 failed jobs had no letter yet");
+    }
     eventually("the coordinator counts the dead records", async || {
         let mut counts = Vec::new();
         for node in cluster.nodes() {
