@@ -82,6 +82,7 @@ async fn a_reset_counts_the_accepted_jobs_behind_a_stuck_one_and_explain_shows_h
     expect(&cluster, &format!("{give_up} --dry-run"), 0, "would give up offset 0");
     expect(&cluster, &give_up, 0, "its dead letter goes to failed");
     assert_eq!(take(&worker, 1).await[0].offset, 1);
+    wait_for(&cluster, "group failed workers", "has 1 failed job").await;
     assert_eq!(listed(&cluster, "/cause"), value!(["operator"]));
     expect(&cluster, &give_up, 1, "CONDITION_FAILED");
     expect(

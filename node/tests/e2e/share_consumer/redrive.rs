@@ -76,7 +76,10 @@ async fn a_redrive_skips_foreign_records_and_reports_originals_that_are_gone() {
     };
     let foreign = [("others", "0"), (GROUP, "-1"), (GROUP, "9")];
     send(&client, vec![ProducerRecord::new(LETTERS); 2]).await;
+    // Otherwise the node marks them as forged, and the redrive never reads their other headers.
+    cluster.run("topic alter letters --set errors.deadletterqueue.group.enable=false");
     send(&client, foreign.map(|(group, partition)| letter(LETTERS, group, partition))).await;
+    cluster.run("topic alter letters --set errors.deadletterqueue.group.enable=true");
     // These jobs are letters themselves, so their letters have each header twice.
     send(&client, vec![letter(TOPIC, "others", "5"); 3]).await;
     let worker = worker(&client).await;
