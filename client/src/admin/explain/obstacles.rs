@@ -55,10 +55,28 @@ fn finding(group: &str, status: &DeliveryStatus, those: &[TopicPartition]) -> Op
 }
 
 impl Explanation {
+    /// Adds each reason for waiting letters that the group's settings have not shown.
+    fn add_letter_problems(&mut self, statuses: &DeliveryStatuses) {
+        let mut by_problem: BTreeMap<&str, Vec<TopicPartition>> = BTreeMap::new();
+        for (at, status) in statuses {
+            if let Ok(DeliveryStatus { dead_letter_problem: Some(problem), .. }) = status {
+                by_problem.entry(problem.as_str()).or_default().push(at.clone());
+            }
+        }
+        for (problem, those) in by_problem {
+            if !self.findings.iter().any(|known| known.text.ends_with(problem)) {
+                let text = format!("the dead letters of {} wait: {problem}", partitions(&those));
+                let waiting = Finding::new(Cause::DeadLettersWait, None, text);
+                self.findings.push(Finding { gravity: Severity::Urgent, ..waiting });
+            }
+        }
+    }
+
     /// Adds why the leaders of a share group's partitions deliver nothing. Call it after
     /// [`Self::with_share_group`].
     #[must_use]
     pub fn with_delivery_statuses(mut self, statuses: &DeliveryStatuses) -> Self {
+        self.add_letter_problems(statuses);
         let mut by_obstacle = BTreeMap::new();
         let mut silent = Vec::new();
         for (at, status) in statuses {
@@ -90,12 +108,24 @@ mod tests {
     use crate::error::Error;
 
     #[test]
+    fn a_reason_for_waiting_letters_is_named_once_although_jobs_are_delivered() {
+        let dead_letter_problem = Some("no right".to_owned());
+        let status = DeliveryStatus { dead_letter_problem, ..DeliveryStatus::default() };
+        let answer = |number| (TopicPartition::new("jobs", number), Ok(status.clone()));
+        let statuses: DeliveryStatuses = (0..2).map(answer).collect();
+        let facts = Facts { group: "g", events: &[], description: None, lag: None };
+        let text = Explanation::of(facts).with_delivery_statuses(&statuses).to_string();
+        assert_eq!(text.matches("wait: no right").count(), 1, "{text}");
+    }
+
+    #[test]
     fn partitions_with_one_obstacle_share_a_finding_and_a_silent_leader_is_named() {
         let held = DeliveryStatus {
             explanation: Some("9 records wait for their key".to_owned()),
             blocking_offset: Some(4),
             end_offset: 20,
             pending: vec![4..5, 11..20],
+            dead_letter_problem: None,
             obstacle: DeliveryObstacle::KeyOrder,
         };
         let free = DeliveryStatus::default();

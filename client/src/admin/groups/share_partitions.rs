@@ -32,6 +32,8 @@ pub struct DeliveryStatus {
     pub end_offset: i64,
     /// The offsets below that end which are neither accepted nor given up.
     pub pending: Vec<Range<i64>>,
+    /// Why dead letters wait, if the caller may see the group's settings.
+    pub dead_letter_problem: Option<String>,
     pub(crate) obstacle: wire::DeliveryObstacle,
 }
 
@@ -95,6 +97,7 @@ impl Admin {
             blocking_offset: answer.blocking_offset,
             end_offset: answer.end_offset.ok_or_else(|| Error::protocol("no end offset"))?,
             explanation: some(answer.explanation).filter(|_| answer.obstacle != 0),
+            dead_letter_problem: some(answer.dead_letter_problem),
         })
     }
 

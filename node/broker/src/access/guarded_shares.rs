@@ -142,7 +142,12 @@ impl Guard {
     ) -> Result<ShareExplanation, Failure> {
         self.check(Describe, Resource::group(group))?;
         self.check_id(Describe, at.topic).await?;
-        self.shares(None)?.explain(group, at).await
+        let mut explained = self.shares(None)?.explain(group, at).await?;
+        // The problem names the letters' topic and author, which belong to the settings.
+        if !self.may(DescribeConfigs, Resource::group(group))? {
+            explained.dead_letter_problem = None;
+        }
+        Ok(explained)
     }
 
     /// Gives one record up at its partition's leader, and returns the topic of its dead letter.

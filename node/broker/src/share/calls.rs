@@ -182,6 +182,8 @@ pub struct ShareExplanation {
     pub end: i64,
     /// The unfinished offsets below `end`.
     pub unfinished: Vec<(Range<i64>, Unfinished)>,
+    /// Why the last attempt to write dead letters has failed, if they still wait.
+    pub dead_letter_problem: Option<String>,
 }
 
 /// A change of a group's settings.

@@ -45,7 +45,7 @@ impl ShareView<'_> {
         counts
     }
 
-    pub(super) fn explain(&self) -> ShareExplanation {
+    pub(super) fn explain(&self, letter_problem: Option<String>) -> ShareExplanation {
         let longest = self.key_backlogs().max_by_key(|backlog| backlog.later_records);
         let unfinished = self.share.unfinished.iter();
         ShareExplanation {
@@ -53,6 +53,7 @@ impl ShareView<'_> {
             blocking_offset: longest.map(|backlog| backlog.first_offset),
             end: self.share.end,
             unfinished: unfinished.map(|(offsets, record)| (offsets.clone(), *record)).collect(),
+            dead_letter_problem: letter_problem.filter(|_| self.share.dead().next().is_some()),
         }
     }
 

@@ -44,7 +44,9 @@ impl ShareGroups {
         group: &str,
         at: TopicPartition,
     ) -> Result<ShareExplanation, Failure> {
-        self.confirmed_leader(group, at).await?.view(self.core(), |view| view.explain())
+        let leader = self.confirmed_leader(group, at).await?;
+        let letter_problem = leader.memory.lock().letter_problem.clone().map(|(_, why)| why);
+        leader.view(self.core(), |view| view.explain(letter_problem))
     }
 
     /// Returns the topic that gets the record's dead letter, if any does.

@@ -201,6 +201,7 @@ pub(crate) fn explanation(explained: ShareExplanation) -> v1::ExplainSharePartit
         explanation: sentence.unwrap_or_default(),
         blocking_offset: explained.blocking_offset,
         end_offset: Some(explained.end),
+        dead_letter_problem: explained.dead_letter_problem.unwrap_or_default(),
         unfinished: unfinished.collect(),
         ..Default::default()
     }

@@ -10,7 +10,7 @@ use waymark_proto::batch::decode;
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
 use super::{GROUP, QueueNode, SECOND, deadline};
-use crate::access::Operation::{AlterConfigs, Read, Write};
+use crate::access::Operation::{AlterConfigs, Describe, Read, Write};
 use crate::access::{
     AUDIT_TOPIC, AccessChange, AccessControl, AccessParts, Acl, Caller, Guard, Login, Mechanism,
     Operation, QuotaEntity, Rate, ResourceType,
@@ -18,7 +18,7 @@ use crate::access::{
 use crate::admin::{NamedTopic, TopicAdmin as _};
 use crate::logs::ReadAt;
 use crate::share::{DEAD_LETTER_TOPIC, GroupConfigChange, LETTER_HOLD_MS, missing_authors_note};
-use crate::tests::fixture::{BrokerFixture, NOON, change, from, limits_with, settings};
+use crate::tests::fixture::{BrokerFixture, NOON, at, change, from, limits_with, settings};
 
 const COPY: &str = "errors.deadletterqueue.copy.record.enable";
 const ADMIN: &str = "Node:1";
@@ -102,6 +102,10 @@ impl AuthoredQueue {
         self.node.health().await
     }
 
+    async fn explained_to(&self, principal: &str) -> Option<String> {
+        self.guard(principal).explain_share(GROUP, at(0)).await.unwrap().dead_letter_problem
+    }
+
     async fn copies(&self) -> usize {
         self.node.letters().await.iter().filter(|letter| letter.value.is_some()).count()
     }
@@ -114,10 +118,22 @@ async fn letters_wait_with_their_copy_while_their_author_lacks_a_right_to_either
         queue.revoke(operation, topic).await;
         let why = queue.fail_a_job().await;
         assert!(why.contains(&format!("{ANN} may not {operation} topic {topic}")), "{why}");
+        assert!(why.contains(&queue.explained_to(ADMIN).await.unwrap()));
         queue.allow(operation, topic).await;
         assert_eq!(queue.node.health().await, "");
     }
     assert_eq!(queue.copies().await, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_says_why_letters_wait_only_to_those_who_may_see_the_settings() {
+    let queue = AuthoredQueue::of_ann().await;
+    queue.allow(Describe, GROUP).await;
+    queue.revoke(Write, "failed").await;
+    queue.fail_a_job().await;
+    assert!(queue.explained_to(ANN).await.is_some());
+    queue.revoke(AlterConfigs, GROUP).await;
+    assert_eq!(queue.explained_to(ANN).await, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -173,7 +189,9 @@ async fn letters_keep_to_the_quota_of_their_author() {
     queue.change(AccessChange::Quota { entity, rates: [(Rate::Produce, 10)].into() }).await;
     assert_eq!(queue.fail_a_job().await, "");
     assert!(queue.fail_a_job().await.contains("producer_byte_rate"));
+    assert!(queue.explained_to(ADMIN).await.unwrap().contains("producer_byte_rate"));
     sleep(40 * SECOND).await;
+    assert_eq!(queue.explained_to(ADMIN).await, None);
     assert_eq!(queue.copies().await, 2);
 }
 
