@@ -58,6 +58,7 @@ pub mod sim_cluster;
 pub mod sim_hosts;
 mod sim_run;
 pub mod swarm;
+mod teams;
 mod tiered;
 pub mod trace_hash;
 pub mod transaction_history;

@@ -23,7 +23,8 @@ impl fmt::Display for Violation {
 
 /// Promises that must hold for every prefix of a history.
 const AT_EVERY_MOMENT: &[&str] = &[
-    "G2", "G4e", "G6", "G10", "G10e", "G12", "G12b", "G12c", "G12d", "G12e", "G12f", "G12g", "S36b",
+    "G2", "G4e", "G6", "G10", "G10e", "G12", "G12b", "G12c", "G12d", "G12e", "G12f", "G12g",
+    "G12h", "S36b",
 ];
 
 /// Returns the violations of an unfinished run. Skips promises that need the final state.

@@ -38,6 +38,7 @@ impl StormShare {
     pub(crate) const SCHEMAS: Self = Self { divisor: 19, remainders: &[4, 8] };
     pub(crate) const QUEUES: Self = Self { divisor: 23, remainders: &[5, 11, 13, 18, 19] };
     pub(crate) const TIERING: Self = Self { divisor: 29, remainders: &[6, 12, 17, 20, 26] };
+    pub(crate) const TEAMS: Self = Self { divisor: 31, remainders: &[4, 9, 17, 20, 27] };
 }
 
 /// Cluster size of most storms.
@@ -135,6 +136,17 @@ impl Plan {
         self.is_in(StormShare::REFERENCE_FAULTS)
     }
 
+    /// Returns whether the run is a storm in which the delay of a share group can be checked. The
+    /// others keep their wrong clocks, with which a delayed record must come too.
+    pub(crate) fn has_true_ages(&self) -> bool {
+        let moves_time =
+            |class: &FaultClass| matches!(class, FaultClass::ClockJump | FaultClass::Pause);
+        self.is_in(StormShare::QUEUES)
+            && self.seed.is_multiple_of(2)
+            && !self.is_in(StormShare::TIERING)
+            && !self.classes().iter().any(moves_time)
+    }
+
     /// Returns the size at the start. More than three nodes add cases: minorities of several nodes,
     /// and new shapes of network partitions.
     #[must_use]
@@ -179,6 +191,9 @@ impl Plan {
         // With skew, a change of the nodes makes the majority's time jump, and the lifetime of
         // tombstones could not be checked.
         if self.is_in(StormShare::COMPACTED_TOPIC) && classes.contains(&FaultClass::NodeChanges) {
+            cluster = cluster.with_true_clocks();
+        }
+        if self.has_true_ages() {
             cluster = cluster.with_true_clocks();
         }
         (self.scenario().prepare)(cluster, self)

@@ -5,6 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use waymark_node_broker::share::AcknowledgeKind;
+pub use waymark_node_state::share::ShareTotals;
+
+/// The silence after which a group expels a member.
+pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
+pub(crate) const HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// A partition of the group's topic, and an offset there.
 pub type JobId = (u32, i64);
@@ -14,10 +19,12 @@ pub type JobId = (u32, i64);
 pub struct QueueRules {
     /// How long a lock lasts.
     pub lock: Duration,
-    /// The most deliveries of a record.
+    /// The most deliveries of a record, besides one in isolation.
     pub delivery_limit: u16,
     /// The most unfinished records of a partition.
     pub most_unfinished: usize,
+    /// The wait between the append and the first delivery.
+    pub delay: Duration,
     /// The wait after the first failure.
     pub backoff: Duration,
     /// The longest wait after a failure.
@@ -30,6 +37,8 @@ pub struct QueueRules {
     pub is_compacted: bool,
     /// Whether the nodes' timers keep to the simulated time. Those of a paused node run ahead.
     pub has_true_timers: bool,
+    /// Whether every leader knows the true age of a record, by true clocks and without a bucket.
+    pub has_true_ages: bool,
 }
 
 impl QueueRules {
@@ -38,13 +47,20 @@ impl QueueRules {
         lock: Duration::from_secs(600),
         delivery_limit: 1_000,
         most_unfinished: 100,
+        delay: Duration::ZERO,
         backoff: Duration::ZERO,
         longest_backoff: Duration::from_millis(800),
         is_ordered: false,
         has_letters: false,
         is_compacted: false,
         has_true_timers: true,
+        has_true_ages: false,
     };
+
+    /// Returns the highest delivery count: an abandoned last attempt may be repeated in isolation.
+    pub(crate) fn most_deliveries(&self) -> u16 {
+        self.delivery_limit + u16::from(self.delivery_limit > 1)
+    }
 }
 
 /// A record's content.
@@ -115,6 +131,8 @@ pub struct DrainedQueue {
     pub retained: BTreeMap<JobId, QueuedJob>,
     /// The group's dead letters.
     pub letters: Vec<JobLetter>,
+    /// The totals of each partition that stood still while all this was read.
+    pub totals: BTreeMap<u32, ShareTotals>,
 }
 
 /// What has happened in a share group. A call without `Answered` may take effect at any later time.
@@ -131,6 +149,10 @@ pub enum ShareFact {
     Interrupted { member: u64 },
     /// A member acknowledges records of one partition.
     Acknowledging { call: u64, member: u64, jobs: Vec<JobAcknowledgement> },
+    /// A refused acknowledgement has found a lock missing, so not even its unlocks were done.
+    LockMissing { call: u64 },
+    /// An operator asks to give a record up.
+    GivingUp { call: u64, id: JobId },
     /// An operator asks to redrive a record.
     Redriving { call: u64, id: JobId },
     /// An operator moves a start offset, or deletes the group, and insists until that is confirmed.

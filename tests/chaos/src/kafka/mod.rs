@@ -225,6 +225,7 @@ impl KafkaLoad {
         for task in self.share_tasks.take() {
             in_time("a share consumer does not end", task).await??;
         }
+        operator.read_totals().await;
         in_time("the dead letters cannot be read", operator.read_letters()).await?
     }
 

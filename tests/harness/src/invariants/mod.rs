@@ -200,7 +200,7 @@ pub const TABLE: [Invariant; 46] = [
     ),
     promise(
         "G12c",
-        "a lock has one holder, only failures count, a retry waits, and a last attempt is alone",
+        "a lock has one holder, only failures count, waits are kept, and a last attempt is alone",
         shares::locks::check,
     ),
     promise(
@@ -222,6 +222,11 @@ pub const TABLE: [Invariant; 46] = [
         "G12g",
         "a partition's unfinished records stay within the group's limit",
         shares::locks::check_bound,
+    ),
+    promise(
+        "G12h",
+        "a share group's totals agree with its acknowledgements and its dead letters",
+        shares::totals::check,
     ),
     promise(
         "S14",

@@ -10,9 +10,9 @@ use waymark_client::OffsetSpec;
 use waymark_proto::batch::PlainRecord;
 use waymark_proto::dead_letter;
 
-use super::queue::{LETTER_PARTITIONS, LETTERS, SimQueue, now};
+use super::queue::{LETTER_PARTITIONS, LETTERS, OTHER_LETTERS, SimQueue, now};
 use crate::counters::reached;
-use crate::share_history::{DrainedQueue, JobLetter, QueuedJob, ShareFact};
+use crate::share_history::{DrainedQueue, JobLetter, QueuedJob, ShareFact, ShareTotals};
 use crate::sim_cluster::kafka::fetch_committed;
 use crate::transactional::until_ok;
 
@@ -78,6 +78,13 @@ impl SimQueue {
         })
     }
 
+    /// Returns a partition's totals, unless they include a record whose letter is yet to come.
+    fn totals(&self, partition: u32) -> Option<ShareTotals> {
+        let row = self.snapshot(partition)?.row;
+        let has_dead = row.dead().next().is_some();
+        (!has_dead).then_some(row.totals)
+    }
+
     /// Records what is stored once the members have finished everything.
     pub(super) async fn read_when_drained(&self) {
         let deadline = now() + DRAINED_WITHIN;
@@ -93,6 +100,7 @@ impl SimQueue {
         };
         let mut drained = DrainedQueue { reached: reached.clone(), ..DrainedQueue::default() };
         for partition in reached.into_keys() {
+            drained.totals.extend(self.totals(partition).map(|totals| (partition, totals)));
             for record in self.read(self.name, partition).await {
                 let job = QueuedJob::of(record.key, record.value);
                 drained.retained.insert((partition, record.offset), job);
@@ -100,10 +108,17 @@ impl SimQueue {
             let start = self.listed(self.name, partition, OffsetSpec::Earliest).await;
             drained.log_starts.insert(partition, start);
         }
-        for partition in (0..LETTER_PARTITIONS).filter(|_| self.rules.has_letters) {
-            let records = self.read(LETTERS, partition).await;
-            drained.letters.extend(records.into_iter().filter_map(|record| self.letter(record)));
+        for topic in [LETTERS, OTHER_LETTERS] {
+            let is_used =
+                self.rules.has_letters && self.cluster.catalog().topic_named(topic).is_some();
+            for partition in (0..LETTER_PARTITIONS).filter(|_| is_used) {
+                let records = self.read(topic, partition).await;
+                drained
+                    .letters
+                    .extend(records.into_iter().filter_map(|record| self.letter(record)));
+            }
         }
+        drained.totals.retain(|partition, totals| self.totals(*partition) == Some(*totals));
         self.note(ShareFact::Drained(drained));
     }
 }

@@ -13,6 +13,7 @@ use waymark_proto::v1::{self, share_service_client::ShareServiceClient};
 use super::protocol::{ATTEMPT, ShareCall, ShareProtocol, ShareReply, locked_in};
 use super::queue::SimQueue;
 use crate::share_history::{AcknowledgeKind, JobAcknowledgement, JobId, LockedJob, QueuedJob};
+use crate::sim_cluster::single_calls::code_of;
 
 type ShareStub = ShareServiceClient<Channel>;
 
@@ -93,13 +94,9 @@ impl GrpcShareCalls {
         assigned.failure.is_none().then(|| partitions.collect())
     }
 
-    async fn settle(
-        &self,
-        mut service: ShareStub,
-        call: &ShareCall,
-    ) -> Option<BTreeMap<u32, bool>> {
+    async fn settle(&self, mut service: ShareStub, call: &ShareCall) -> Option<ShareReply> {
         if call.acknowledgements.is_empty() {
-            return Some(BTreeMap::new());
+            return Some(ShareReply::default());
         }
         let settlements = call.acknowledgements.iter().map(|(partition, jobs)| v1::Settlement {
             topic: Some(self.queue.topic_ref()),
@@ -112,11 +109,17 @@ impl GrpcShareCalls {
             settlements: settlements.collect(),
         };
         let results = answer(service.settle(timed(request))).await?.results;
-        let known = call.acknowledgements.keys().zip(results).filter_map(|(partition, result)| {
-            let class = result.failure.map(|failure| failure.retry());
-            (class != Some(v1::RetryClass::UnknownOutcome)).then_some((*partition, class.is_none()))
-        });
-        Some(known.collect())
+        let mut reply = ShareReply::default();
+        for (partition, result) in call.acknowledgements.keys().zip(results) {
+            let class = result.failure.as_ref().map(|failure| failure.retry());
+            if class != Some(v1::RetryClass::UnknownOutcome) {
+                reply.outcomes.insert(*partition, class.is_none());
+            }
+            if result.failure.is_some_and(|failure| failure.code() == v1::FailureCode::NotOwner) {
+                reply.unowned.push(*partition);
+            }
+        }
+        Some(reply)
     }
 
     async fn receive(
@@ -141,6 +144,24 @@ impl GrpcShareCalls {
             ..Default::default()
         };
         answer(service.receive(timed(request))).await
+    }
+
+    /// Returns whether the record was given up, if that is known.
+    pub(super) async fn give_up(&mut self, node: u32, id: JobId) -> Option<bool> {
+        let request = v1::GiveUpRequest {
+            group_id: self.queue.name.to_owned(),
+            topic: Some(self.queue.topic_ref()),
+            partition: Some(id.0.cast_signed()),
+            offset: Some(id.1),
+            dry_run: false,
+        };
+        let mut service = self.take(node);
+        let code = match timeout(ATTEMPT, service.give_up(timed(request))).await.ok()? {
+            Ok(response) => response.into_inner().failure.map(|failure| failure.code()),
+            Err(status) => Some(code_of(&status)?),
+        };
+        self.nodes.insert(node, service);
+        matches!(code, None | Some(v1::FailureCode::ConditionFailed)).then_some(code.is_none())
     }
 
     /// Returns whether the record was reopened, if that is known.
@@ -172,9 +193,9 @@ impl ShareProtocol for GrpcShareCalls {
 
     async fn call(&mut self, node: u32, call: &ShareCall) -> ShareReply {
         let service = self.take(node);
-        let (outcomes, received) =
+        let (settled, received) =
             futures::join!(self.settle(service.clone(), call), self.receive(service.clone(), call));
-        if outcomes.is_some() && received.is_some() {
+        if settled.is_some() && received.is_some() {
             self.nodes.insert(node, service);
         }
         let has_failure = received.as_ref().is_none_or(|received| {
@@ -182,11 +203,11 @@ impl ShareProtocol for GrpcShareCalls {
                 || received.partitions.iter().any(|partition| partition.failure.is_some())
         });
         ShareReply {
-            outcomes: outcomes.unwrap_or_default(),
             jobs: received.unwrap_or_default().partitions.into_iter().flat_map(jobs_of).collect(),
             has_failure,
             // The node may have forwarded the call, and lost the answer.
             is_interrupted: has_failure,
+            ..settled.unwrap_or_default()
         }
     }
 }

@@ -86,11 +86,20 @@ impl QueueMember {
         let term_of = |partition| queue.leadership(partition).filter(|(_, leader)| *leader == node);
         let terms = call.partitions.iter().filter_map(|at| Some((*at, term_of(*at)?)));
         let mut terms: BTreeMap<_, _> = terms.collect();
+        let keeper_of = |at: u32| Some((term_of(at)?, queue.snapshot(at)?.row.epoch));
+        let keepers = numbers.keys().filter_map(|at| Some((*at, keeper_of(*at)?)));
+        let keepers: BTreeMap<_, _> = keepers.collect();
         let sent = now();
         let reply = self.protocol.call(node, &call).await;
         terms.retain(|partition, term| term_of(*partition) == Some(*term));
         for (partition, number) in numbers {
             queue.note_answer(number, reply.outcomes.get(&partition).copied());
+            // A reset or a new leader gives the same code after the call has done its unlocks.
+            if reply.unowned.contains(&partition)
+                && keepers.get(&partition).is_some_and(|old| keeper_of(partition) == Some(*old))
+            {
+                queue.note(ShareFact::LockMissing { call: number });
+            }
         }
         if reply.is_interrupted {
             queue.note(ShareFact::Interrupted { member });

@@ -31,7 +31,7 @@ use rand::rngs::SmallRng;
 pub(crate) use self::late_entries::ShareSnapshot;
 pub(crate) use self::member::{QueueMember, ShareDialect};
 pub(crate) use self::protocol::{ShareCall, ShareReply};
-pub(crate) use self::queue::SimQueue;
+pub(crate) use self::queue::{SimQueue, create_topic};
 use crate::share_history::QueueRules;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
@@ -42,8 +42,12 @@ pub(crate) const STATES: &[&str] = &[
     workers::ACKNOWLEDGEMENT_REFUSED,
     operators::REDRIVEN,
     operators::RESET,
+    operators::GIVEN_UP,
     drain::LETTER_READ,
 ];
+
+/// The delay of the second group.
+const DELAY: Duration = Duration::from_millis(300);
 
 /// Running share groups. Their clients die with it.
 #[derive(Debug)]
@@ -97,11 +101,16 @@ fn drawn_rules(sim: &mut SimRun, has_letters: bool, has_true_timers: bool) -> Qu
 
 impl QueueWorkload {
     /// Starts two groups. Only the second is ever reset, because a reset excuses much.
-    pub(crate) fn begin(sim: &mut SimRun, has_true_timers: bool) -> Result<Self, Broken> {
+    pub(crate) fn begin(
+        sim: &mut SimRun,
+        has_true_timers: bool,
+        has_true_ages: bool,
+    ) -> Result<Self, Broken> {
         let rules = drawn_rules(sim, true, has_true_timers);
         let jobs = SimQueue::create(sim, "jobs", rules, |topic| topic.partitions(2))?;
         let has_letters = sim.hosts.pick(&[false, false, true]);
         let rules = drawn_rules(sim, has_letters, has_true_timers);
+        let rules = QueueRules { delay: DELAY, has_true_ages, ..rules };
         let reruns = SimQueue::create(sim, "reruns", rules, |topic| topic)?;
         let mut members = vec![start_for(sim, &jobs, workers::run_consumers)];
         let mut others = vec![
@@ -111,6 +120,11 @@ impl QueueWorkload {
             start_for(sim, &jobs, operators::delete_records),
             start_for(sim, &reruns, operators::reset),
         ];
+        // These take no draw of the run, so that a recorded seed keeps its faults.
+        let seed = u64::from(crc32c::crc32c(&jobs.topic.0));
+        let random = |number: u64| SmallRng::seed_from_u64(seed + number);
+        others.push(start(sim, operators::give_up(Rc::clone(&jobs), random(0))));
+        others.push(start(sim, operators::switch_letter_topics(Rc::clone(&jobs), random(1))));
         let queues = vec![jobs, reruns];
         for queue in &queues {
             members.push(start_callers(sim, queue, ShareDialect::Grpc));

@@ -1,22 +1,23 @@
-//! What operators do to a running share group: they add a partition, redrive records, delete old
-//! records, reset the group and delete it.
+//! What operators do to a running share group: they add a partition, give records up and redrive
+//! them, name another topic for letters, delete old records, reset the group and delete it.
 
 use std::rc::Rc;
 
 use rand::Rng;
 use rand::rngs::SmallRng;
 use waymark_client::{
-    DeleteRecordsBefore, ErrorCode, GroupReset, MembersToRemove, OffsetSpec, ResetScope, ResetTo,
-    TopicPartition,
+    ConfigChange, DeleteRecordsBefore, ErrorCode, GroupReset, MembersToRemove, OffsetSpec,
+    ResetScope, ResetTo, TopicPartition,
 };
 
 use super::grpc_calls::GrpcShareCalls;
-use super::queue::{SimQueue, pause};
+use super::queue::{LETTERS, OTHER_LETTERS, SimQueue, create_topic, letter_topic, pause};
 use crate::counters::reached;
 use crate::share_history::{JobId, ShareFact};
 use crate::transactional::until_ok;
 
 pub(super) const REDRIVEN: &str = "share-redriven";
+pub(super) const GIVEN_UP: &str = "share-given-up";
 pub(super) const RESET: &str = "share-reset";
 
 impl SimQueue {
@@ -84,6 +85,36 @@ pub(super) async fn redrive(queue: Rc<SimQueue>, mut random: SmallRng) {
         if is_reopened == Some(true) {
             reached(REDRIVEN);
         }
+    }
+}
+
+/// Aims at the oldest unfinished records, which members hold, or which wait or have just ended.
+pub(super) async fn give_up(queue: Rc<SimQueue>, mut random: SmallRng) {
+    let mut calls = GrpcShareCalls::new(&queue, 0);
+    while !queue.is_draining.get() {
+        pause(&mut random, 1_000).await;
+        let partition = random.random_range(0..queue.partitions());
+        let Some(seen) = queue.snapshot(partition) else { continue };
+        let Some((_, node)) = queue.leadership(partition) else { continue };
+        let id = (partition, seen.row.start().offset + i64::from(random.random_ratio(1, 3)));
+        let call = queue.note_call(|call| ShareFact::GivingUp { call, id });
+        let is_given_up = calls.give_up(node, id).await;
+        queue.note_answer(call, is_given_up);
+        if is_given_up == Some(true) {
+            reached(GIVEN_UP);
+        }
+    }
+}
+
+pub(super) async fn switch_letter_topics(queue: Rc<SimQueue>, mut random: SmallRng) {
+    let admin = queue.client.admin();
+    create_topic(&admin, letter_topic(OTHER_LETTERS)).await;
+    let in_turn = [OTHER_LETTERS, LETTERS].into_iter().cycle();
+    for topic in in_turn.take_while(|_| !queue.is_draining.get()) {
+        let key = "errors.deadletterqueue.topic.name".to_owned();
+        let change = ConfigChange::Set(key, topic.to_owned());
+        let _or_not = admin.alter_group_settings(queue.name, [change], false).await;
+        pause(&mut random, 2_000).await;
     }
 }
 

@@ -29,6 +29,8 @@ pub(crate) struct ShareCall {
 pub(crate) struct ShareReply {
     /// Whether each partition's acknowledgements have taken effect, where that is known.
     pub(crate) outcomes: BTreeMap<u32, bool>,
+    /// The partitions whose acknowledgements gRPC has refused with `NOT_OWNER`.
+    pub(super) unowned: Vec<u32>,
     pub(crate) jobs: Vec<LockedJob>,
     /// A partition could not be read.
     pub(super) has_failure: bool,

@@ -16,7 +16,9 @@ use waymark_proto::v1;
 
 use crate::compacted::connect;
 use crate::history::History;
-use crate::share_history::{QueueRules, QueuedJob, ShareEvent, ShareFact};
+use crate::share_history::{
+    HEARTBEAT, QueueRules, QueuedJob, SESSION_TIMEOUT, ShareEvent, ShareFact,
+};
 use crate::sim_cluster::SimCluster;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
@@ -24,6 +26,8 @@ use crate::transactional::until_ok;
 
 /// The topic for the dead letters of all groups.
 pub(super) const LETTERS: &str = "letters";
+/// The topic that an operator names in turn with the first.
+pub(super) const OTHER_LETTERS: &str = "letters-too";
 pub(super) const LETTER_PARTITIONS: u32 = 2;
 
 /// A share group, and the topic of the same name.
@@ -71,8 +75,8 @@ fn settings(rules: QueueRules) -> Vec<ConfigChange> {
     let settings = [
         ("share.auto.offset.reset", "earliest"),
         ("share.isolation.level", "read_committed"),
-        ("share.session.timeout.ms", "6000"),
-        ("share.heartbeat.interval.ms", "1000"),
+        ("share.session.timeout.ms", &ms(SESSION_TIMEOUT)),
+        ("share.heartbeat.interval.ms", &ms(HEARTBEAT)),
         ("share.record.lock.duration.ms", &ms(rules.lock)),
         ("share.delivery.count.limit", &rules.delivery_limit.to_string()),
         ("share.partition.max.record.locks", &rules.most_unfinished.to_string()),
@@ -82,10 +86,21 @@ fn settings(rules: QueueRules) -> Vec<ConfigChange> {
         ("errors.deadletterqueue.topic.name", if rules.has_letters { LETTERS } else { "" }),
         ("errors.deadletterqueue.copy.record.enable", "true"),
     ];
-    settings.map(|(key, value)| ConfigChange::Set(key.to_owned(), value.to_owned())).into()
+    let mut changes =
+        Vec::from(settings.map(|(key, value)| ConfigChange::Set(key.to_owned(), value.to_owned())));
+    if !rules.delay.is_zero() {
+        changes.push(ConfigChange::Set("share.delivery.delay.ms".to_owned(), ms(rules.delay)));
+    }
+    changes
 }
 
-async fn create_topic(admin: &Admin, topic: NewTopic) {
+pub(super) fn letter_topic(name: &str) -> NewTopic {
+    NewTopic::new(name)
+        .partitions(LETTER_PARTITIONS.cast_signed())
+        .config("errors.deadletterqueue.group.enable", "true")
+}
+
+pub(crate) async fn create_topic(admin: &Admin, topic: NewTopic) {
     let topic = topic.config("retention.ms", "-1");
     until_ok(async || match admin.create_topic(topic.clone()).await {
         Err(error) if !error.is(ErrorCode::TopicExists) => Err(error),
@@ -110,14 +125,11 @@ impl SimQueue {
             .config("cleanup.policy", if rules.is_compacted { "compact,delete" } else { "delete" })
             .config("max.compaction.lag.ms", "700")
             .config("segment.ms", "1500");
-        let letters = NewTopic::new(LETTERS)
-            .partitions(LETTER_PARTITIONS.cast_signed())
-            .config("errors.deadletterqueue.group.enable", "true");
         sim.complete("a share group cannot be set up", async move {
             let client = connect(client).await;
             let admin = client.admin();
             if rules.has_letters {
-                create_topic(&admin, letters).await;
+                create_topic(&admin, letter_topic(LETTERS)).await;
             }
             create_topic(&admin, topic).await;
             until_ok(async || admin.alter_group_settings(name, settings(rules), false).await).await;

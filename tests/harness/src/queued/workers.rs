@@ -16,11 +16,12 @@ use super::protocol::{ATTEMPT, ShareCall};
 use super::queue::{SimQueue, now, pause};
 use crate::counters::reached;
 use crate::share_history::AcknowledgeKind::{self, Accept, Reject, Release, Renew, Unlock};
-use crate::share_history::{JobAcknowledgement, JobDelivery, LockedJob, QueuedJob, ShareFact};
+use crate::share_history::{
+    HEARTBEAT, JobAcknowledgement, JobDelivery, LockedJob, QueuedJob, ShareFact,
+};
 
 pub(super) const LAST_ATTEMPT: &str = "share-last-attempt";
 pub(super) const ACKNOWLEDGEMENT_REFUSED: &str = "share-ack-refused";
-const HEARTBEAT: Duration = Duration::from_secs(1);
 /// One value in so many fails at every delivery.
 const POISONOUS_IN: u64 = 19;
 

@@ -13,6 +13,7 @@ use crate::schema_users::SchemaUsers;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::swarm::FaultClass;
+use crate::teams::TeamWorkload;
 use crate::tiered::TieredTopics;
 use crate::transactional::TransactionalWorkers;
 
@@ -43,6 +44,7 @@ pub(super) fn begin_all(
         begin_in::<SchemaUsers>(StormShare::SCHEMAS, plan, sim)?,
         begin_in::<QueueWorkload>(StormShare::QUEUES, plan, sim)?,
         begin_in::<TieredTopics>(StormShare::TIERING, plan, sim)?,
+        begin_in::<TeamWorkload>(StormShare::TEAMS, plan, sim)?,
     ];
     Ok(workloads.into_iter().flatten().collect())
 }
@@ -117,7 +119,7 @@ impl StormWorkload for SchemaUsers {
 
 impl StormWorkload for QueueWorkload {
     fn begin(plan: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
-        Self::begin(sim, !plan.classes().contains(&FaultClass::Pause))
+        Self::begin(sim, !plan.classes().contains(&FaultClass::Pause), plan.has_true_ages())
     }
 
     fn after_faults(&mut self) {
@@ -140,6 +142,20 @@ impl StormWorkload for TieredTopics {
 
     fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
         Self::settle(*self, sim)
+    }
+}
+
+impl StormWorkload for TeamWorkload {
+    fn begin(plan: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
+        Self::start(sim, plan.seed)
+    }
+
+    fn after_faults(&mut self) {
+        self.calm();
+    }
+
+    fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
+        self.verdict(sim)
     }
 }
 

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::rc::Rc;
 
+use waymark_client::JobOutcomes;
+
 use crate::kafka::history::PolledRecord;
 
 /// What a member asks for a record.
@@ -41,6 +43,8 @@ pub(in crate::kafka) struct ShareGroupHistory {
     pub(super) deliveries: Vec<PolledDelivery>,
     /// Read after the group has ended.
     pub(super) letters: Vec<LetterOfRecord>,
+    /// What the cluster has counted by then, if every leader has answered.
+    pub(super) outcomes: Option<JobOutcomes>,
     steps: u64,
 }
 

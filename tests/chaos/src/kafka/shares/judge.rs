@@ -1,6 +1,6 @@
 //! Judges the share groups by what their members were told, and by their dead letters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_harness::oracle::Violation;
 
@@ -37,6 +37,9 @@ pub(in crate::kafka) fn judge_shares(history: &KafkaHistory) -> Vec<Violation> {
             let case = |(record, fate)| Some(format!("in {name}, {record} {}", check(fate)?));
             violations.extend(violation(id, &records.iter().filter_map(case).collect::<Vec<_>>()));
         }
+        if let Some(wrong) = wrong_totals(group, &records) {
+            violations.push(Violation { id: "G12h", evidence: format!("{name} {wrong}") });
+        }
         // A library that confirms nothing would pass all other checks.
         if RequestedOutcome::ALL.iter().any(|outcome| group.count_confirmed(*outcome) == 0) {
             let evidence = format!("{name} has not confirmed every kind of outcome: {group}");
@@ -44,6 +47,24 @@ pub(in crate::kafka) fn judge_shares(history: &KafkaHistory) -> Vec<Violation> {
         }
     }
     violations
+}
+
+/// Each input counts once. One that arrived after the last read may have ended or not.
+fn wrong_totals(
+    group: &ShareGroupHistory,
+    records: &BTreeMap<PolledRecord, RecordInGroup<'_>>,
+) -> Option<String> {
+    let outcomes = group.outcomes?;
+    let polled = group.deliveries.iter().map(|delivery| delivery.record);
+    let seen = polled.chain(group.letters.iter().map(|letter| letter.original));
+    let late: BTreeSet<_> = seen.filter(|record| !records.contains_key(record)).collect();
+    let given_up = records.values().filter(|record| !record.letters.is_empty()).count();
+    let accepted = records.len() - given_up;
+    let fits = |total: i64, least: usize| {
+        usize::try_from(total).is_ok_and(|total| (least..=least + late.len()).contains(&total))
+    };
+    let agree = fits(outcomes.accepted, accepted) && fits(outcomes.given_up, given_up);
+    (!agree).then(|| format!("counts {outcomes:?} for {accepted} accepted and {given_up} letters"))
 }
 
 fn by_record<'a>(
@@ -104,7 +125,8 @@ fn never_returns(record: &RecordInGroup<'_>) -> Option<String> {
     Some(format!("was finished by {}, and returned to {}", first.worker, again.worker))
 }
 
-/// Members do not see every failed delivery, so the letter's own count must do.
+/// Members do not see every failed delivery, so the letter's own count must do. An abandoned last
+/// attempt may be repeated once.
 fn has_one_letter_only_if_given_up(record: &RecordInGroup<'_>) -> Option<String> {
     match record.letters[..] {
         [] => record
@@ -114,8 +136,9 @@ fn has_one_letter_only_if_given_up(record: &RecordInGroup<'_>) -> Option<String>
             Some("was accepted, and has a letter".to_owned())
         }
         [_] if record.was_requested(RequestedOutcome::Reject) => None,
-        [LetterOfRecord { delivery_count, .. }] => (*delivery_count != DELIVERY_LIMIT)
-            .then(|| format!("has a letter after {delivery_count} of {DELIVERY_LIMIT} deliveries")),
+        [LetterOfRecord { delivery_count, .. }] => (!(DELIVERY_LIMIT..=DELIVERY_LIMIT + 1)
+            .contains(delivery_count))
+        .then(|| format!("has a letter after {delivery_count} of {DELIVERY_LIMIT} deliveries")),
         _ => Some(format!("has {} letters", record.letters.len())),
     }
 }

@@ -76,6 +76,17 @@ impl<'a> ShareOperator<'a> {
         }
     }
 
+    /// Adds the cluster's totals to the history.
+    pub(in crate::kafka) async fn read_totals(&self) {
+        let groups: Vec<Rc<str>> = self.run.history.borrow().share_groups.keys().cloned().collect();
+        for group in groups {
+            let lag = self.client.admin().share_group_lag(&group).await;
+            let outcomes = lag.ok().and_then(|lag| lag.total_outcomes());
+            self.run.history.borrow_mut().share_groups.entry(group).or_default().outcomes =
+                outcomes;
+        }
+    }
+
     /// Adds all dead letters to the history.
     pub(in crate::kafka) async fn read_letters(&self) -> io::Result<()> {
         let config = ConsumerConfig::default().enable_auto_commit(false).group_id("judges");

@@ -111,7 +111,8 @@ fn a_record_that_is_given_up_has_one_letter_and_any_other_has_none() {
     assert_eq!(verdict(&[unconfirmed(Accept, 1), confirmed(Reject, 2, 3)], &[]), "G12e");
     assert_eq!(verdict(&[confirmed(Accept, 1, 2)], &[DELIVERY_LIMIT]), "G12e");
     assert_eq!(verdict(&[confirmed(Release, 1, 2)], &[DELIVERY_LIMIT - 1]), "G12e");
-    assert_eq!(verdict(&[confirmed(Release, 1, 2)], &[DELIVERY_LIMIT + 1]), "G12e");
+    assert_eq!(verdict(&[confirmed(Release, 1, 2)], &[DELIVERY_LIMIT + 1]), "");
+    assert_eq!(verdict(&[confirmed(Release, 1, 2)], &[DELIVERY_LIMIT + 2]), "G12e");
 }
 
 #[test]
@@ -135,5 +136,21 @@ fn a_library_must_confirm_every_kind_of_outcome() {
             group.deliveries.push(unconfirmed(Accept, 5));
         };
         assert_eq!(broken_by(without_one), "G1c");
+    }
+}
+
+#[test]
+fn the_totals_count_each_input_once_and_a_late_one_perhaps() {
+    for (accepted, given_up, expected) in
+        [(2, 1, ""), (3, 1, ""), (1, 1, "G12h"), (4, 1, "G12h"), (2, 0, "G12h")]
+    {
+        let broken = broken_by(|group| {
+            let late = PolledDelivery { record: input(LATE), ..unconfirmed(Accept, 1) };
+            group.deliveries.extend([unconfirmed(Accept, 1), late]);
+            let outcomes = group.outcomes.get_or_insert_default();
+            outcomes.accepted = accepted;
+            outcomes.given_up = given_up;
+        });
+        assert_eq!(broken, expected);
     }
 }

@@ -12,9 +12,9 @@ pub(in super::super) fn check_completion(events: &[Event]) -> Vec<String> {
     [stalls, check_jobs(events, &[skipped])].concat()
 }
 
-/// A record returns after a confirmed acceptance or rejection.
+/// A record returns after a confirmed acceptance or rejection, or after an operator gave it up.
 pub(in super::super) fn check_returns(events: &[Event]) -> Vec<String> {
-    check_jobs(events, &[returned])
+    check_jobs(events, &[returned, returned_after_give_up])
 }
 
 /// A letter is missing, repeated, without a cause, or no copy of its original.
@@ -63,6 +63,19 @@ fn returned(queue: &QueueTimeline<'_>, id: JobId, job: &JobTimeline<'_>) -> Opti
     })
 }
 
+fn returned_after_give_up(
+    queue: &QueueTimeline<'_>,
+    id: JobId,
+    job: &JobTimeline<'_>,
+) -> Option<String> {
+    job.give_ups.iter().find_map(|given_up| {
+        let again = job.deliveries.iter().find(|other| {
+            given_up.precedes(other.time) && queue.is_undisturbed(id, *given_up, other.time)
+        })?;
+        Some(format!("was delivered at {:?}, after an operator gave it up", again.time.answered))
+    })
+}
+
 /// A reset forgets unwritten letters, and lets records die again.
 fn miscounted_letters(
     queue: &QueueTimeline<'_>,
@@ -72,9 +85,8 @@ fn miscounted_letters(
     if !queue.rules.has_letters || queue.resets_of(id.0).next().is_some() {
         return None;
     }
-    let confirmed = |kind| job.confirmed().filter(|sent| sent.kind == kind).count();
-    let accepted = confirmed(AcknowledgeKind::Accept);
-    let rejected = confirmed(AcknowledgeKind::Reject);
+    let accepted = job.confirmed().filter(|sent| sent.kind == AcknowledgeKind::Accept).count();
+    let rejected = job.given_up_at().count();
     let letters = job.letters.len();
     let redrives = job.redrives.len();
     // Retention may have overtaken the rejection.
@@ -89,9 +101,10 @@ fn miscounted_letters(
 
 fn wrong_letter(queue: &QueueTimeline<'_>, id: JobId, job: &JobTimeline<'_>) -> Option<String> {
     let is_rejected = job.acknowledgements.iter().any(|sent| sent.kind == AcknowledgeKind::Reject);
+    let last_attempts = queue.rules.delivery_limit..=queue.rules.most_deliveries();
     let original = queue.drained?.retained.get(&id);
     job.letters.iter().find_map(|letter| {
-        if !is_rejected && letter.count != queue.rules.delivery_limit {
+        if !is_rejected && job.give_ups.is_empty() && !last_attempts.contains(&letter.count) {
             return Some(format!("was given up after {} deliveries", letter.count));
         }
         let differs = original.is_some() && letter.copy.as_ref() != original;

@@ -1,12 +1,12 @@
-//! The locks of a share group: each has one holder, only real failures count as deliveries, a retry
-//! waits for its back-off, and the unfinished records are bounded.
+//! The locks of a share group: each has one holder, only real failures count as deliveries, a
+//! record waits for its delay and its back-off, and the unfinished records are bounded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::timeline::{JobTimeline, QueueTimeline, SeenDelivery, check_jobs, check_queues};
 use crate::history::Event;
-use crate::share_history::{AcknowledgeKind, JobId};
+use crate::share_history::{AcknowledgeKind, HEARTBEAT, JobId, SESSION_TIMEOUT};
 
 /// Hosts take turns within a tick, so their times differ a little.
 const TOLERANCE: Duration = Duration::from_millis(5);
@@ -18,8 +18,18 @@ pub(in super::super) fn check(events: &[Event]) -> Vec<String> {
         counted_without_failure,
         retried_wrongly,
         last_attempt,
+        released_last_attempt,
+        delivered_early,
     ];
     check_jobs(events, &checks)
+}
+
+/// Returns how long a lock surely lasts. One without a session ends with its member's expulsion.
+fn lock_time(queue: &QueueTimeline<'_>, held: &SeenDelivery<'_>) -> Duration {
+    match held.response.has_session {
+        true => queue.rules.lock,
+        false => queue.rules.lock.min(SESSION_TIMEOUT - HEARTBEAT),
+    }
 }
 
 /// Returns the time before which a lock neither expires nor is given back.
@@ -28,14 +38,14 @@ fn held_until(
     job: &JobTimeline<'_>,
     held: &SeenDelivery<'_>,
 ) -> Duration {
-    let mut until = held.time.sent + queue.rules.lock - TOLERANCE;
+    let mut until = held.time.sent + lock_time(queue, held) - TOLERANCE;
     let own = job.acknowledgements.iter().filter(|sent| sent.member == held.response.member);
     for sent in own.filter(|sent| !sent.time.precedes(held.time)) {
         if sent.kind != AcknowledgeKind::Renew {
             return until.min(sent.time.sent);
         }
         if sent.time.answered < until {
-            until = until.max(sent.time.sent + queue.rules.lock - TOLERANCE);
+            until = until.max(sent.time.sent + lock_time(queue, held) - TOLERANCE);
         }
     }
     until
@@ -99,7 +109,8 @@ fn counted_without_failure(
         let now = delivery.time.answered;
         let releases = job.acknowledgements.iter().filter(|sent| sent.time.sent < now);
         let releases = releases.filter(|sent| sent.kind == AcknowledgeKind::Release);
-        let expiries = job.deliveries.iter().map(|earlier| earlier.time.sent + queue.rules.lock);
+        let expiries =
+            job.deliveries.iter().map(|earlier| earlier.time.sent + lock_time(queue, earlier));
         let failures = releases.count() + expiries.filter(|at| *at < now + TOLERANCE).count();
         let count = delivery.locked.count;
         (usize::from(count) > failures + 1)
@@ -130,12 +141,46 @@ fn retried_wrongly(queue: &QueueTimeline<'_>, id: JobId, job: &JobTimeline<'_>) 
 
 fn last_attempt(queue: &QueueTimeline<'_>, _: JobId, job: &JobTimeline<'_>) -> Option<String> {
     let limit = queue.rules.delivery_limit;
+    let most = queue.rules.most_deliveries();
     job.deliveries.iter().find_map(|delivery| match delivery.locked.count {
-        count if count > limit => Some(format!("had delivery {count} of at most {limit}")),
-        count if count == limit && limit > 1 && delivery.response.jobs.len() > 1 => {
+        count if count > most => Some(format!("had delivery {count} of at most {most}")),
+        count if count >= limit && limit > 1 && delivery.response.jobs.len() > 1 => {
             Some(format!("was not alone in its last attempt, at {:?}", delivery.time.answered))
         }
         _ => None,
+    })
+}
+
+/// Only a last attempt without an acknowledgement is repeated.
+fn released_last_attempt(
+    queue: &QueueTimeline<'_>,
+    id: JobId,
+    job: &JobTimeline<'_>,
+) -> Option<String> {
+    let limit = queue.rules.delivery_limit;
+    let mut releases = job
+        .confirmed()
+        .filter(|sent| sent.kind == AcknowledgeKind::Release && sent.count == Some(limit));
+    releases.find_map(|release| {
+        let again = job.deliveries.iter().find(|other| {
+            other.locked.count > limit && queue.is_undisturbed(id, release.time, other.time)
+        })?;
+        Some(format!("returned at {:?}, after its last attempt was released", again.time.answered))
+    })
+}
+
+/// A transaction is published after its append, so a group with a delay must have none. Compaction
+/// may change append times, and a redrive knows no delay.
+fn delivered_early(queue: &QueueTimeline<'_>, _: JobId, job: &JobTimeline<'_>) -> Option<String> {
+    let rules = queue.rules;
+    if !rules.has_true_ages || rules.is_compacted || !job.redrives.is_empty() {
+        return None;
+    }
+    job.deliveries.iter().find_map(|delivery| {
+        let published = queue.published.get(&delivery.locked.job.value)?;
+        let waited = delivery.time.answered.saturating_sub(*published);
+        (waited + TOLERANCE < rules.delay)
+            .then(|| format!("was delivered after {waited:?} of a delay of {:?}", rules.delay))
     })
 }
 

@@ -7,3 +7,4 @@ pub(super) mod order;
 #[cfg(test)]
 mod tests;
 mod timeline;
+pub(super) mod totals;

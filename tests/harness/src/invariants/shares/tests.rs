@@ -8,7 +8,7 @@ use crate::oracle::judge;
 use crate::share_history::AcknowledgeKind::{self, Accept, Reject, Release};
 use crate::share_history::{
     DrainedQueue, JobAcknowledgement, JobDelivery, JobLetter, LockedJob, QueueRules, QueuedJob,
-    ShareEvent, ShareFact,
+    ShareEvent, ShareFact, ShareTotals,
 };
 
 const JOB: QueuedJob = QueuedJob { key: Some(1), value: 1 };
@@ -77,11 +77,16 @@ impl WrittenHistory {
     }
 
     fn drained(self, records: i64, letters: usize) -> Self {
+        self.drained_with(records, letters, None)
+    }
+
+    fn drained_with(self, records: i64, letters: usize, totals: Option<ShareTotals>) -> Self {
         self.then(ShareFact::Drained(DrainedQueue {
             log_starts: [(0, 0)].into(),
             reached: [(0, records)].into(),
             retained: (0..records).map(|offset| ((0, offset), JOB)).collect(),
             letters: vec![JobLetter { id: (0, 0), count: 1, copy: Some(JOB) }; letters],
+            totals: totals.into_iter().map(|totals| (0, totals)).collect(),
         }))
     }
 
@@ -123,6 +128,9 @@ fn a_lock_passes_on_with_a_new_leader_and_that_counts_nothing() {
 fn only_the_unlock_of_a_refused_call_may_free_a_record() {
     let refused = |kind| group(PATIENT).gets(1, &[0], 1).says(1, 0, kind).answered(false);
     assert_eq!(refused(AcknowledgeKind::Unlock).gets(2, &[0], 1).broken(), NOTHING);
+    let without_lock =
+        refused(AcknowledgeKind::Unlock).calls(|next| ShareFact::LockMissing { call: next - 2 });
+    assert_eq!(without_lock.gets(2, &[0], 1).broken(), ["G12c"]);
     assert_eq!(refused(Release).gets(2, &[0], 1).broken(), ["G12c"]);
 }
 
@@ -176,4 +184,65 @@ fn a_reset_delivers_everything_from_its_target_and_nothing_before() {
     assert_eq!(reset(0).gets(1, &[0], 1).settles(1, 0, Accept).drained(1, 0).broken(), NOTHING);
     assert_eq!(reset(0).drained(1, 0).broken(), ["G12f"]);
     assert_eq!(reset(1).gets(1, &[0], 1).broken(), ["G12f"]);
+}
+
+#[test]
+fn only_an_abandoned_last_attempt_is_repeated_and_that_once_and_alone() {
+    let last = |delivery_limit: u16| {
+        let begun = group(QueueRules { delivery_limit, has_true_timers: false, ..PATIENT });
+        begun.gets(1, &[0], delivery_limit)
+    };
+    assert_eq!(last(2).gets(2, &[0], 3).broken(), NOTHING);
+    assert_eq!(last(2).gets(2, &[0], 4).broken(), ["G12c"]);
+    assert_eq!(last(2).gets(2, &[0, 1], 3).broken(), ["G12c"]);
+    assert_eq!(last(2).settles(1, 0, Release).gets(2, &[0], 3).broken(), ["G12c"]);
+    assert_eq!(last(1).gets(2, &[0], 2).broken(), ["G12c"]);
+}
+
+#[test]
+fn a_lock_without_a_session_may_end_once_its_member_can_be_expelled() {
+    let passed_after = |events: u32| {
+        let wait = |history: WrittenHistory, _| history.then(ShareFact::Configured(PATIENT));
+        (0..events).fold(group(PATIENT).gets(1, &[0], 1), wait).gets(2, &[0], 2).broken()
+    };
+    assert_eq!(passed_after(490), ["G12c"]);
+    assert_eq!(passed_after(500), NOTHING);
+}
+
+#[test]
+fn a_delay_must_be_kept_if_the_clocks_are_true() {
+    let broken = |delay_ms, has_true_ages| {
+        let delay = Duration::from_millis(delay_ms);
+        group(QueueRules { delay, has_true_ages, ..PATIENT }).gets(1, &[0], 1).broken()
+    };
+    assert_eq!(broken(10, true), NOTHING);
+    assert_eq!(broken(100, true), ["G12c"]);
+    assert_eq!(broken(100, false), NOTHING);
+}
+
+#[test]
+fn a_record_that_an_operator_has_given_up_has_one_letter_and_never_returns() {
+    let rules = QueueRules { has_letters: true, ..PATIENT };
+    let asked = || group(rules).calls(|call| ShareFact::GivingUp { call, id: (0, 0) });
+    assert_eq!(asked().drained(1, 1).broken(), NOTHING);
+    assert_eq!(asked().gets(1, &[0], 1).broken(), NOTHING);
+    assert_eq!(asked().answered(false).drained(1, 1).broken(), ["G12e"]);
+    assert_eq!(asked().answered(true).drained(1, 0).broken(), ["G12", "G12e"]);
+    assert_eq!(asked().answered(true).gets(1, &[0], 1).broken(), ["G12b"]);
+}
+
+#[test]
+fn the_totals_have_each_confirmed_outcome_since_the_last_reset() {
+    let broken = |history: &WrittenHistory, [accepted, retried, given_up]: [i64; 3]| {
+        let totals = ShareTotals { accepted, retried, given_up };
+        history.clone().drained_with(1, 0, Some(totals)).broken()
+    };
+    let retried = group(PATIENT).gets(1, &[0], 1).settles(1, 0, Release).gets(1, &[0], 2);
+    let accepted = retried.settles(1, 0, Accept);
+    assert_eq!(broken(&accepted, [1, 1, 0]), NOTHING);
+    for wrong in [[0, 1, 0], [2, 1, 0], [1, 0, 0], [1, 1, 1]] {
+        assert_eq!(broken(&accepted, wrong), ["G12h"]);
+    }
+    let reset = accepted.calls(|call| ShareFact::Resetting { call, to: (0, 1) }).answered(true);
+    assert_eq!(broken(&reset, [0, 0, 0]), NOTHING);
 }

@@ -1,6 +1,6 @@
 //! Sorts the events of share groups by record, and joins each call with its answer. Checks nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::history::Event;
@@ -57,12 +57,20 @@ pub(super) struct JobTimeline<'a> {
     pub(super) deliveries: Vec<SeenDelivery<'a>>,
     pub(super) acknowledgements: Vec<SentAcknowledgement>,
     pub(super) redrives: Vec<CallTime>,
+    pub(super) give_ups: Vec<CallTime>,
     pub(super) letters: Vec<JobLetter>,
 }
 
 impl JobTimeline<'_> {
     pub(super) fn confirmed(&self) -> impl Iterator<Item = &SentAcknowledgement> {
         self.acknowledgements.iter().filter(|sent| sent.time.is_confirmed())
+    }
+
+    /// Returns the confirmed calls that have given the record up, of members and of operators.
+    pub(super) fn given_up_at(&self) -> impl Iterator<Item = CallTime> {
+        let rejections = self.confirmed().filter(|sent| sent.kind == AcknowledgeKind::Reject);
+        let of_operators = self.give_ups.iter().copied().filter(|time| time.is_confirmed());
+        rejections.map(|sent| sent.time).chain(of_operators)
     }
 
     /// Returns the calls that have found the record unfinished.
@@ -97,6 +105,8 @@ pub(super) struct QueueTimeline<'a> {
     resets: Vec<(JobId, CallTime)>,
     pub(super) stalls: Vec<&'a str>,
     pub(super) drained: Option<&'a DrainedQueue>,
+    /// Members may work on after this time.
+    pub(super) drained_at: Duration,
 }
 
 /// By call: when it was confirmed, or `None` if it was refused.
@@ -111,6 +121,11 @@ impl<'a> QueueTimeline<'a> {
             _ => None,
         });
         let answers = answers.collect();
+        let without_lock = events.iter().filter_map(|event| match event.fact {
+            ShareFact::LockMissing { call } => Some(call),
+            _ => None,
+        });
+        let without_lock: BTreeSet<u64> = without_lock.collect();
         let mut queue = Self {
             rules,
             jobs: BTreeMap::new(),
@@ -119,8 +134,9 @@ impl<'a> QueueTimeline<'a> {
             resets: Vec::new(),
             stalls: Vec::new(),
             drained: None,
+            drained_at: Duration::MAX,
         };
-        events.iter().for_each(|event| queue.add(event, &answers));
+        events.iter().for_each(|event| queue.add(event, &answers, &without_lock));
         queue.jobs.values_mut().for_each(|job| job.match_deliveries(&queue.interrupted));
         queue
     }
@@ -129,13 +145,20 @@ impl<'a> QueueTimeline<'a> {
         self.jobs.entry(id).or_default()
     }
 
-    fn add(&mut self, event: &'a ShareEvent, answers: &Confirmations) {
+    fn add(
+        &mut self,
+        event: &'a ShareEvent,
+        answers: &Confirmations,
+        without_lock: &BTreeSet<u64>,
+    ) {
         let time_of = |call| {
             let answered = answers.get(call).copied().unwrap_or(Some(Duration::MAX))?;
             Some(CallTime { sent: event.at, answered })
         };
         match &event.fact {
-            ShareFact::Configured(_) | ShareFact::Answered { .. } => {}
+            ShareFact::Configured(_)
+            | ShareFact::Answered { .. }
+            | ShareFact::LockMissing { .. } => {}
             ShareFact::Published { values } => {
                 self.published.extend(values.iter().map(|value| (*value, event.at)));
             }
@@ -152,7 +175,9 @@ impl<'a> QueueTimeline<'a> {
                 let unknown = CallTime { sent: event.at, answered: Duration::MAX };
                 for job in jobs {
                     // An unlock needs no entry, so it holds even if its call's entry is refused.
-                    let if_refused = (job.kind == AcknowledgeKind::Unlock).then_some(unknown);
+                    let may_hold =
+                        job.kind == AcknowledgeKind::Unlock && !without_lock.contains(call);
+                    let if_refused = may_hold.then_some(unknown);
                     let Some(time) = time_of(call).or(if_refused) else { continue };
                     self.job(job.id).acknowledgements.push(SentAcknowledgement {
                         time,
@@ -163,6 +188,7 @@ impl<'a> QueueTimeline<'a> {
                     });
                 }
             }
+            ShareFact::GivingUp { call, id } => self.job(*id).give_ups.extend(time_of(call)),
             ShareFact::Redriving { call, id } => self.job(*id).redrives.extend(time_of(call)),
             ShareFact::Resetting { call, to } => {
                 self.resets.extend(time_of(call).map(|time| (*to, time)));
@@ -172,6 +198,7 @@ impl<'a> QueueTimeline<'a> {
                 drained.retained.keys().for_each(|id| _ = self.job(*id));
                 drained.letters.iter().for_each(|letter| self.job(letter.id).letters.push(*letter));
                 self.drained = Some(drained);
+                self.drained_at = event.at;
             }
         }
     }

@@ -32,7 +32,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
         FaultKind::Retention,
     ],
     elasticity: Elasticity { spares: 1, scripted: true, ..Elasticity::FIXED },
-    prepare: |cluster, _| cluster.with_faulty_calls(),
+    prepare: |cluster, _| cluster.with_faulty_calls().with_true_clocks(),
     pace: Pace::STEADY,
     must_reach: STATES,
     ..Scenario::of(Steps::Fixed(run))
@@ -42,7 +42,7 @@ const FOUNDERS: [u32; 3] = [1, 2, 3];
 const SPARE: u32 = 4;
 
 fn run(sim: &mut SimRun) -> Result<(), Broken> {
-    let workload = QueueWorkload::begin(sim, true)?;
+    let workload = QueueWorkload::begin(sim, true, true)?;
     let node = sim.hosts.pick(&FOUNDERS);
     sim.hosts.stop(node)?;
     sim.hosts.restart(&[node]);
