@@ -7,17 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::RemoteHandle;
-use tokio::time::{Instant, sleep, timeout};
-use waymark_client::{Client, ConfigChange, LimitChange, NewTopic};
-use waymark_node_state::access::{AccessChange, AllowanceChange, SharedResource, Team};
-use waymark_node_state::{CatalogCommand, Command};
-use waymark_proto::ids::ShardId;
+use tokio::time::{sleep, timeout};
+use waymark_client::{AllowanceChange, Client, ConfigChange, LimitChange, NewTopic};
 use waymark_proto::v1::{self, offset_service_client::OffsetServiceClient};
 
 use crate::compacted::connect;
 use crate::log_client::Clients as _;
 use crate::queued::{create_topic, start};
-use crate::sim_cluster::SimCluster;
 use crate::sim_cluster::single_calls::SingleCalls;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
@@ -71,25 +67,12 @@ async fn set_limits(client: &Client) {
             || LimitChange::of_prefix(prefix).partitions(partitions).stored_bytes(1_i64 << 40);
         until_ok(async || admin.set_limit(limit()).await).await;
     }
+    for resource in ["groups", "group-settings"] {
+        let lowered = || AllowanceChange::of_prefix(GREEDY).amount(resource, FEW.into());
+        until_ok(async || admin.set_allowances(lowered()).await).await;
+    }
     for prefix in [MODEST, GREEDY] {
         create_topic(&admin, NewTopic::new(format!("{prefix}0")).partitions(1)).await;
-    }
-}
-
-async fn lower_allowances(cluster: &SimCluster) {
-    let team = Team::Prefix(GREEDY.to_owned());
-    while !cluster.catalog().access().allowances.contains_key(&team) {
-        let resources = [SharedResource::Groups, SharedResource::GroupSettings];
-        let amounts = resources.map(|resource| (resource, u64::from(FEW))).into();
-        let change = AllowanceChange { team: team.clone(), only_warns: None, amounts };
-        let entry = Command::Catalog(CatalogCommand::Access(AccessChange::Allowances(change)));
-        if let Some((_, leader)) = cluster.leadership(ShardId::CATALOG) {
-            cluster.run_on(leader, |node| async move {
-                let deadline = Instant::now() + PATIENCE;
-                let _or_again = node.propose_anywhere(ShardId::CATALOG, entry, deadline).await;
-            });
-        }
-        sleep(PAUSE).await;
     }
 }
 
@@ -174,7 +157,6 @@ impl TeamWorkload {
         let prepare = async move {
             let client = connect(cluster.new_client(!seed)).await;
             set_limits(&client).await;
-            lower_allowances(&cluster).await;
             TeamCaller { client, nodes: cluster.caller(seed), asked: 0 }
         };
         let caller = sim.complete("teams cannot be set up", prepare)?;
