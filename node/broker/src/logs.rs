@@ -202,6 +202,14 @@ pub trait RecordLogs: Send + Sync + Debug + 'static {
     /// that must not overtake it.
     fn append(&self, batch: Append) -> Result<Appending, Failure>;
 
+    /// Like [`Self::append`], and counts a new producer against the allowance of this principal.
+    ///
+    /// # Errors
+    /// As for [`Self::append`].
+    fn append_for(&self, batch: Append, _principal: &str) -> Result<Appending, Failure> {
+        self.append(batch)
+    }
+
     /// Waits, after an append was refused for overload, until a batch of this size would fit. It
     /// reserves nothing: the next append may be refused too.
     async fn until_room(&self, bytes: usize);

@@ -11,11 +11,10 @@ use waymark_node_state::ProducerStatus;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
+use super::allowances::{LEAST_IDLE_MS, admit_producer};
 use super::refusal::failure;
 use super::{BrokerCore, idle_producers};
 
-/// Clients give a batch up after two to five minutes, unless they are told otherwise.
-pub(super) const LEAST_IDLE_MS: i64 = 15 * 60 * 1_000;
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const RETRY_PAUSE_MS: i32 = 1_000;
 
@@ -26,6 +25,7 @@ impl BrokerCore {
         shard: &Shard,
         at: TopicPartition,
         producer_id: i64,
+        principal: &str,
     ) -> Result<(), Failure> {
         let limit = self.options.settings.max_producers as usize;
         let has_room = shard.read(|state| {
@@ -33,7 +33,7 @@ impl BrokerCore {
                 || state.producer_status(at, producer_id) == Some(ProducerStatus::Known)
         });
         if has_room {
-            return super::allowances::admit_producer(self, shard, at, producer_id);
+            return admit_producer(self, shard, at, producer_id, principal);
         }
         let mut refusal = failure(FailureCode::Throttled, explanation(limit));
         refusal.retry_after_ms = RETRY_PAUSE_MS;

@@ -8,6 +8,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_consensus::{OutcomeLost, ProposeError, Shard};
+use waymark_node_state::access::ANONYMOUS;
 use waymark_node_state::batch::{BatchHeader, stamp};
 use waymark_node_state::command::ProduceItem;
 use waymark_node_state::producer::Producer;
@@ -59,7 +60,7 @@ struct AcceptedBatch {
 }
 
 impl Broker {
-    fn accept(&self, mut batch: Append, writer: Writer) -> Result<AcceptedBatch, Failure> {
+    fn accept(&self, mut batch: Append, writer: Writer<'_>) -> Result<AcceptedBatch, Failure> {
         let core = &self.core;
         let header = batch_validation::check(&batch.batch, batch.transaction.is_some())?;
         let shard = core.serving_partition(batch.at)?;
@@ -76,7 +77,7 @@ impl Broker {
         }
         core.check_room(&shard)?;
         if let Some(sequence) = header.sequence {
-            core.check_producer_room(&shard, batch.at, sequence.producer_id)?;
+            core.check_producer_room(&shard, batch.at, sequence.producer_id, writer.principal())?;
         }
         if i32::try_from(batch.batch.len()).map_or(true, |len| len > largest) {
             return Err(too_large(largest));
@@ -113,7 +114,11 @@ impl Broker {
     }
 
     /// See [`RecordLogs::append`].
-    pub(crate) fn append_as(&self, batch: Append, writer: Writer) -> Result<Appending, Failure> {
+    pub(crate) fn append_as(
+        &self,
+        batch: Append,
+        writer: Writer<'_>,
+    ) -> Result<Appending, Failure> {
         let Append { at, deadline, sequence_rule, .. } = batch;
         let early = mutants::planted!("ack-before-commit").then(|| BatchHeader::read(&batch.batch));
         let accepted = match self.accept(batch, writer) {
@@ -293,7 +298,11 @@ pub(super) fn too_large(largest: i32) -> Failure {
 #[async_impl]
 impl RecordLogs for Broker {
     fn append(&self, batch: Append) -> Result<Appending, Failure> {
-        self.append_as(batch, Writer::Client)
+        self.append_as(batch, Writer::Client(ANONYMOUS))
+    }
+
+    fn append_for(&self, batch: Append, principal: &str) -> Result<Appending, Failure> {
+        self.append_as(batch, Writer::Client(principal))
     }
 
     async fn until_room(&self, bytes: usize) {

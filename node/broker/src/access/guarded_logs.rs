@@ -36,7 +36,7 @@ impl RecordLogs for Guard {
             self.check_hiding(Write, &name)?;
         }
         let share = self.take_share(batch.batch.len())?;
-        let appending = self.parts().logs.append(batch)?;
+        let appending = self.parts().logs.append_for(batch, self.caller.login.principal())?;
         self.note_use(Write, topic);
         let Some(share) = share else { return Ok(appending) };
         Ok(appending.inspect(move |_| drop(share)).boxed())

@@ -8,6 +8,7 @@
 //! | `teams` | which team a name or a user belongs to, and what that team may have |
 //! | `counting` | what teams use in one replica |
 //! | `group_checks`, `write_checks`, `catalog_checks` | what a request would add |
+//! | `producers` | new producers, and which user each belongs to |
 //! | `leases` | resources that only a node's memory holds |
 //! | `survey` | the periodic count, the notes for health, and the list for administrators |
 
@@ -15,6 +16,7 @@ mod catalog_checks;
 mod counting;
 mod group_checks;
 mod leases;
+mod producers;
 mod resources;
 mod survey;
 mod teams;
@@ -36,12 +38,14 @@ use waymark_proto::ids::ShardId;
 pub(crate) use self::catalog_checks::admit_catalog_change;
 use self::counting::{ReplicaCounter, UseCounts};
 pub use self::leases::TeamLease;
+use self::producers::AdmittedProducers;
+pub(crate) use self::producers::{LEAST_IDLE_MS, admit_producer};
 pub(crate) use self::resources::has_user;
 use self::resources::{CountedIn, rule};
 pub use self::survey::{AllowanceUse, AllowanceUses};
 pub(crate) use self::survey::{list, run};
 use self::teams::KnownTeams;
-pub(crate) use self::write_checks::{admit_producer, check_segment_files};
+pub(crate) use self::write_checks::check_segment_files;
 
 const RETRY_PAUSE_MS: i32 = 1_000;
 
@@ -56,6 +60,8 @@ pub(crate) struct Allowances {
     teams: RwLock<Arc<KnownTeams>>,
     /// Never read a shard while holding this lock.
     counted: Mutex<BTreeMap<ShardId, UseCounts>>,
+    /// The same holds for this lock, which is taken before `counted`.
+    producers: Mutex<AdmittedProducers>,
     leased: Mutex<BTreeMap<(Team, SharedResource), Arc<AtomicU64>>>,
 }
 

@@ -39,7 +39,7 @@ pub(super) fn rule(resource: SharedResource) -> ResourceRule {
         Is::MemberBytes => (Node, true, "Stop unused members"),
         Is::UnfinishedRecords => (Node, true, "Finish records, delete unused share groups"),
         Is::GroupSettings => (Cluster, false, "Unset the settings of unused groups"),
-        Is::Producers => (Shard, false, "Let programs keep their producers"),
+        Is::Producers => (Shard, true, "Let programs keep their producers"),
         Is::TransactionalIds => (Shard, true, "Let programs reuse their ids"),
         Is::TransactionEntries | Is::PendingOffsets => (Shard, true, "End open transactions"),
         Is::SchemaBytes => (Cluster, true, "Delete unused subjects permanently"),

@@ -16,10 +16,10 @@ use waymark_proto::ids::NodeId;
 
 use super::Allowances;
 use super::counting::{ReplicaCounter, UseCounts, teams_of_topics};
+use super::producers::LEAST_IDLE_MS;
 use super::resources::{CountedIn, explain, rule};
 use super::teams::KnownTeams;
 use crate::BrokerCore;
-use crate::producer_limit::LEAST_IDLE_MS;
 
 /// Surveys take at most about a hundredth of a thread, within these bounds.
 const PAUSE_FACTOR: u32 = 100;
@@ -81,16 +81,18 @@ async fn count_replicas(core: &BrokerCore, teams: &KnownTeams) -> Result<UseCoun
     let shards = if has_teams { core.consensus.shards() } else { Vec::new() };
     let topics = core.catalog(|catalog| teams_of_topics(teams, catalog))?;
     core.allowances.counted.lock().retain(|id, _| shards.iter().any(|shard| shard.id() == *id));
+    core.allowances.producers.lock().retain(|id, _| shards.iter().any(|shard| shard.id() == *id));
     let mut of_node = UseCounts::new();
     for shard in shards {
         let since_ms = core.env.clock.now_ms().saturating_sub(LEAST_IDLE_MS);
-        let counts = ReplicaCounter::run(teams, &shard, |counter| {
+        let mut counts = ReplicaCounter::run(teams, &shard, |counter| {
             counter.groups();
             counter.transactional_ids();
             counter.open_transactions();
             counter.partitions(&shard, &topics, since_ms);
             counter.catalog(&topics);
         });
+        counts.extend(core.allowances.count_producers_of_users(&shard, since_ms));
         merge(&mut of_node, &counts);
         core.allowances.counted.lock().insert(shard.id(), counts);
         yield_now().await;

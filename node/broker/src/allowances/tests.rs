@@ -16,6 +16,7 @@ use waymark_proto::failure::FailureCode::{self, MetadataTooLarge, Overloaded, Th
 
 use crate::access::AccessStore as _;
 use crate::admin::{InitRequest, OffsetAdmin as _, TransactionAdmin as _, TransactionalProducer};
+use crate::logs::RecordLogs as _;
 use crate::tests::fixture::{BrokerFixture, NOON, PATIENCE, at, batch, position, to};
 
 /// Longer than the pause between two surveys.
@@ -142,6 +143,30 @@ async fn a_new_producer_waits_until_another_of_its_team_is_idle() {
     node.clock.set(NOON + 16 * MINUTE_MS);
     sleep(SURVEYED).await;
     assert_eq!(node.base_of(sent(2, 0)).await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_with_only_a_quota_has_an_allowance_of_producers_and_each_counts_once() {
+    let node = Box::pin(BrokerFixture::start()).await;
+    let entity = QuotaEntity { user: Some(String::new()), client_id: None };
+    apply(&node, AccessChange::Quota { entity, rates: [(Rate::Requests, 9)].into() }).await;
+    let amounts = [(SharedResource::Producers, 1)].into();
+    let change = AllowanceChange { team: Team::User(String::new()), only_warns: None, amounts };
+    apply(&node, AccessChange::Allowances(change)).await;
+    let send = |principal: &str, id, base_sequence| {
+        let sent = to(0, batch(1, Some(ProducerStamp { id, epoch: 0, base_sequence })));
+        node.broker.append_for(sent, principal).map_err(|refusal| refusal.code)
+    };
+    for pipelined in [send("User:ann", 1, 0), send("User:ann", 1, 1), send("User:bob", 2, 0)] {
+        pipelined.unwrap().await.unwrap();
+    }
+    for _ in 0..3 {
+        assert_eq!(send("User:ann", 3, 0).err(), Some(Throttled));
+        sleep(SURVEYED).await;
+    }
+    node.clock.set(NOON + 16 * MINUTE_MS);
+    sleep(SURVEYED).await;
+    send("User:ann", 3, 0).unwrap().await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

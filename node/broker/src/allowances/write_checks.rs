@@ -1,44 +1,21 @@
-//! Admits producers, segment files, transactional ids and the parts of open transactions. All but
-//! the files become free by themselves, so their refusals ask for a retry.
+//! Admits segment files, transactional ids and the parts of open transactions. All but the files
+//! become free by themselves, so their refusals ask for a retry.
 
 use std::sync::atomic::Ordering;
 
 use waymark_node_consensus::Shard;
 use waymark_node_state::access::SharedResource::{
-    PendingOffsets, Producers, SegmentFiles, TransactionEntries, TransactionalIds,
+    PendingOffsets, SegmentFiles, TransactionEntries, TransactionalIds,
 };
 use waymark_node_state::access::is_audit_topic_id;
 use waymark_node_state::command::CommitOffsets;
 use waymark_node_state::transactions::Scope;
 use waymark_proto::failure::Failure;
-use waymark_proto::failure::FailureCode::{Overloaded, PolicyViolation, Throttled};
-use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
+use waymark_proto::failure::FailureCode::{Overloaded, PolicyViolation};
+use waymark_proto::ids::{ShardId, TopicId};
 
 use super::{Addition, Allowances, refusal, used};
 use crate::BrokerCore;
-use crate::producer_limit::LEAST_IDLE_MS;
-
-/// Admits a producer that has not written to a partition lately. The idle ones count for nobody,
-/// because a full shard lets them expire.
-pub(crate) fn admit_producer(
-    core: &BrokerCore,
-    shard: &Shard,
-    at: TopicPartition,
-    producer_id: i64,
-) -> Result<(), Failure> {
-    let Some(teams) = core.allowances.teams() else { return Ok(()) };
-    let since_ms = core.env.clock.now_ms().saturating_sub(LEAST_IDLE_MS);
-    let last_ms = shard.read(|state| state.last_append_ms(at, producer_id));
-    if last_ms >= Some(since_ms) || is_audit_topic_id(at.topic) {
-        return Ok(());
-    }
-    let Some(team) = core.topic_name(at.topic).and_then(|name| teams.of_name(&name)) else {
-        return Ok(());
-    };
-    let addition =
-        Addition { team, shard: shard.id(), amounts: &[(Producers, 1)], code: Throttled };
-    core.allowances.admit(&teams, &addition)
-}
 
 /// Refuses records for a topic whose team has used up its segment files.
 pub(crate) fn check_segment_files(core: &BrokerCore, topic: TopicId) -> Result<(), Failure> {

@@ -4,6 +4,7 @@
 use bytes::{Bytes, BytesMut};
 use waymark_node_base::mutants;
 use waymark_node_state::Catalog;
+use waymark_node_state::access::ANONYMOUS;
 use waymark_node_state::batch::BatchHeader;
 use waymark_proto::batch::header::{HEADER_LEN, LENGTH_EXCLUDES, ReceivedBatch, field, seal};
 use waymark_proto::batch::{RawRecord, UnpackedBatch};
@@ -22,10 +23,20 @@ const NO_OFFSET: i64 = -1;
 
 /// Who writes a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Writer {
-    Client,
+pub(crate) enum Writer<'a> {
+    /// A client with this principal.
+    Client(&'a str),
     /// The node itself, to erase a key. No limit applies.
     Erasure,
+}
+
+impl<'a> Writer<'a> {
+    pub(crate) fn principal(self) -> &'a str {
+        match self {
+            Self::Client(principal) => principal,
+            Self::Erasure => ANONYMOUS,
+        }
+    }
 }
 
 /// A refused batch of an idempotent producer, whose header goes through the shard's log in its
@@ -147,7 +158,7 @@ impl BrokerCore {
         &self,
         append: &mut Append,
         header: &BatchHeader,
-        writer: Writer,
+        writer: Writer<'_>,
     ) -> Result<Option<RetryProbe>, Failure> {
         match self.check_stored_bytes(append.at.topic, [&append.batch]) {
             Ok(()) => Ok(None),

@@ -126,7 +126,7 @@ impl BrokerCore {
         request: &AtomicRequest,
         deadline: Instant,
     ) -> Result<AtomicOutcome, Failure> {
-        let (producer, batches) = (&request.producer, self.checked_batches(request).await?);
+        let (producer, batches) = (&request.producer, self.checked_batches(shard, request).await?);
         let partitions = request.batches.iter().map(|(at, _)| *at).collect();
         let mut scope =
             Scope { shards: batches.keys().copied().collect(), partitions, ..Scope::default() };
@@ -181,7 +181,15 @@ impl BrokerCore {
     }
 
     /// Checks the batches as their leaders would, and gives them their producer and sequences.
-    async fn checked_batches(&self, request: &AtomicRequest) -> Result<ShardBatches, Failure> {
+    async fn checked_batches(
+        &self,
+        coordinator: &Shard,
+        request: &AtomicRequest,
+    ) -> Result<ShardBatches, Failure> {
+        let principal = coordinator.read(|state| {
+            let writer = state.transactional_id(&request.producer.id);
+            writer.map(|writer| writer.client.principal().to_owned()).unwrap_or_default()
+        });
         let (mut by_shard, mut sequences) = (ShardBatches::new(), BTreeMap::new());
         for (position, (at, batch)) in request.batches.iter().cloned().enumerate() {
             let (header, shard) = (check(&batch, false)?, Box::pin(self.known_shard_of(at)).await?);
@@ -193,7 +201,7 @@ impl BrokerCore {
             let (rules, voters) = known?.ok_or_else(not_open)?;
             self.consensus.check_room_on(voters).map_err(|full| storage_full(&full))?;
             if let Some(replica) = self.consensus.shard(shard) {
-                self.check_producer_room(&replica, at, request.producer.identity.id)?;
+                self.check_producer_room(&replica, at, request.producer.identity.id, &principal)?;
             }
             if i32::try_from(batch.len()).map_or(true, |len| len > rules.largest) {
                 return Err(too_large(rules.largest));
