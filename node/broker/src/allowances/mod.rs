@@ -29,6 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
+use tokio::time::Instant;
 use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::access::{SharedResource, Team};
@@ -48,6 +49,8 @@ use self::teams::KnownTeams;
 pub(crate) use self::write_checks::check_segment_files;
 
 const RETRY_PAUSE_MS: i32 = 1_000;
+/// The retries of a refused team keep a shard locked for at most a twentieth of the time.
+const RECOUNT_PAUSE_FACTOR: u32 = 20;
 
 /// The teams, and what they use at this node.
 #[derive(Debug, Default)]
@@ -62,6 +65,8 @@ pub(crate) struct Allowances {
     counted: Mutex<BTreeMap<ShardId, UseCounts>>,
     /// The same holds for this lock, which is taken before `counted`.
     producers: Mutex<AdmittedProducers>,
+    /// When a refused team may have its use counted again. Each survey empties it.
+    next_recounts: Mutex<BTreeMap<(ShardId, Team), Instant>>,
     leased: Mutex<BTreeMap<(Team, SharedResource), Arc<AtomicU64>>>,
 }
 
@@ -122,8 +127,8 @@ impl Allowances {
         Ok(())
     }
 
-    /// Like [`Self::admit`], for what is freed far more often than surveys run. It refuses only
-    /// after `count` has counted the resources again.
+    /// Like [`Self::admit`], for what is freed far more often than surveys run. Before a refusal,
+    /// `count` counts the resources again, unless it has just done so in vain.
     fn admit_or_recount(
         &self,
         teams: &KnownTeams,
@@ -131,14 +136,23 @@ impl Allowances {
         shard: &Shard,
         count: impl FnOnce(&mut ReplicaCounter<'_>),
     ) -> Result<(), Failure> {
-        self.admit(teams, addition).or_else(|_| {
-            let fresh = ReplicaCounter::run(teams, shard, count);
-            for (resource, _) in addition.amounts {
-                let key = (addition.team.clone(), *resource);
-                let amount = fresh.get(&key).copied().unwrap_or(0);
-                self.counted.lock().entry(addition.shard).or_default().insert(key, amount);
-            }
-            self.admit(teams, addition)
+        let Err(refusal) = self.admit(teams, addition) else { return Ok(()) };
+        let (began, key) = (Instant::now(), (addition.shard, addition.team.clone()));
+        if self.next_recounts.lock().get(&key).is_some_and(|next| began < *next) {
+            return Err(refusal);
+        }
+        self.replace_counts(addition, &ReplicaCounter::run(teams, shard, count));
+        self.admit(teams, addition).inspect_err(|_| {
+            self.next_recounts.lock().insert(key, began + began.elapsed() * RECOUNT_PAUSE_FACTOR);
         })
+    }
+
+    /// Replaces the counts that decide about an addition.
+    fn replace_counts(&self, addition: &Addition<'_>, fresh: &UseCounts) {
+        for (resource, _) in addition.amounts {
+            let key = (addition.team.clone(), *resource);
+            let amount = fresh.get(&key).copied().unwrap_or(0);
+            self.counted.lock().entry(addition.shard).or_default().insert(key, amount);
+        }
     }
 }

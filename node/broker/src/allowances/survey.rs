@@ -130,6 +130,7 @@ async fn survey(core: &BrokerCore) -> Result<(), Failure> {
         *resource == SharedResource::SegmentFiles && *used >= teams.enforced(team, *resource)
     });
     core.allowances.lacks_files.store(lacks_files, Ordering::Relaxed);
+    core.allowances.next_recounts.lock().clear();
     core.allowances.round.fetch_add(1, Ordering::Release);
     core.consensus.set_notes("allowances", notes(&teams, &uses));
     let uses = uses.into_iter().map(|((team, resource), used)| (team, resource, used));

@@ -77,6 +77,10 @@ impl KnownTeams {
 
     /// Like [`Self::of`], for a group. A new one belongs to its caller.
     pub(super) fn of_group(&self, name: &str, group: Option<&Group>, caller: &str) -> Option<Team> {
+        // Users sort last. Without any, no commit needs to read its group's history.
+        if !self.settings.keys().next_back()?.is_user() {
+            return self.of_name(name);
+        }
         self.of_name(name).or_else(|| self.of_user(group.map_or(caller, author)))
     }
 

@@ -183,6 +183,14 @@ async fn a_new_transactional_id_replaces_only_an_idle_one_of_its_own_team() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_burst_of_transactional_ids_stays_within_the_allowance() {
+    let node = team_with(SharedResource::TransactionalIds, 2).await;
+    let outcomes =
+        join_all(["ord1", "ord2", "ord3", "ord4"].map(|id| Box::pin(init(&node, id)))).await;
+    assert_eq!(outcomes.into_iter().flatten().count(), 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_end_of_a_transaction_frees_its_entries_at_once() {
     let node = team_with(SharedResource::TransactionEntries, 1).await;
     let add = async |producer: &TransactionalProducer, partition: i32| {

@@ -14,6 +14,7 @@ use waymark_proto::failure::Failure;
 use waymark_proto::failure::FailureCode::{Overloaded, PolicyViolation};
 use waymark_proto::ids::{ShardId, TopicId};
 
+use super::counting::ReplicaCounter;
 use super::{Addition, Allowances, refusal, used};
 use crate::BrokerCore;
 
@@ -34,18 +35,25 @@ pub(crate) fn check_segment_files(core: &BrokerCore, topic: TopicId) -> Result<(
 }
 
 impl Allowances {
+    /// Admits an id. A count reads all ids and misses those on their way, so only an eviction
+    /// causes one.
     pub(crate) fn admit_transactional_id(
         &self,
         shard: &Shard,
         id: &str,
         principal: &str,
+        has_evicted: bool,
     ) -> Result<(), Failure> {
         let Some(teams) = self.teams() else { return Ok(()) };
         let is_new = shard.read(|state| state.transactional_id(id).is_none());
         let Some(team) = teams.of(id, principal).filter(|_| is_new) else { return Ok(()) };
         let amounts = &[(TransactionalIds, 1)];
         let addition = Addition { team, shard: shard.id(), amounts, code: Overloaded };
-        self.admit_or_recount(&teams, &addition, shard, |counter| counter.transactional_ids())
+        if has_evicted {
+            let fresh = ReplicaCounter::run(&teams, shard, |counter| counter.transactional_ids());
+            self.replace_counts(&addition, &fresh);
+        }
+        self.admit(&teams, &addition)
     }
 
     /// Returns a test for whether an id, with its principal, is of the same team as this one.

@@ -73,8 +73,10 @@ pub(super) async fn make_room_in_team(
     principal: &str,
     deadline: Instant,
 ) -> Result<(), Failure> {
+    let mut has_evicted = false;
     loop {
-        let Err(refusal) = core.allowances.admit_transactional_id(shard, id, principal) else {
+        let admitted = core.allowances.admit_transactional_id(shard, id, principal, has_evicted);
+        let Err(refusal) = admitted else {
             return Ok(());
         };
         let Some(now_ms) = core.agreed_clock() else { return Err(refusal) };
@@ -94,6 +96,7 @@ pub(super) async fn make_room_in_team(
         };
         let done = Box::pin(shard.propose(entry, deadline)).await;
         done.map_err(|error| moved_coordinator(core.unwritten(&error)))?;
+        has_evicted = true;
     }
 }
 
