@@ -136,7 +136,8 @@ impl ReplicaCounter<'_> {
     fn schemas(&mut self, registry: &SchemaRegistry) {
         let mut seen = BTreeSet::new();
         for (name, subject) in registry.subjects("") {
-            let of_subject = self.teams.of_name(name);
+            let first = subject.versions.values().next();
+            let of_subject = self.teams.of(name, first.map_or(ANONYMOUS, |first| &*first.author));
             self.add(of_subject, SharedResource::SchemaBytes, subject_bytes(name));
             for version in subject.versions.values() {
                 let Some(team) = self.teams.of(name, &version.author) else { continue };
