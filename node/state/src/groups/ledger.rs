@@ -114,10 +114,8 @@ impl Ledger {
         }
         fact.sequence = self.next;
         self.next += 1;
+        self.share_actor(at, &mut fact);
         let facts = self.partitions.entry(at).or_insert_with(no_facts);
-        if let Some(last) = facts.back().filter(|last| last.actor == fact.actor) {
-            fact.actor = Arc::clone(&last.actor);
-        }
         self.dirty.insert((at, fact.sequence));
         self.added.insert(fact.sequence);
         facts.push_back(fact);
@@ -141,6 +139,14 @@ impl Ledger {
                 Some(time_ms) => self.folded.insert(at, time_ms),
                 None => self.folded.remove(&at),
             };
+        }
+    }
+
+    /// Reuses the actor of the partition's last fact, or for a first fact that of its neighbour.
+    fn share_actor(&self, at: TopicPartition, fact: &mut LedgerFact) {
+        let last = self.partitions.range(..=at).next_back().and_then(|(_, facts)| facts.back());
+        if let Some(last) = last.filter(|last| last.actor == fact.actor) {
+            fact.actor = Arc::clone(&last.actor);
         }
     }
 
@@ -246,10 +252,8 @@ impl Ledger {
             let last = self.folded.entry(at).or_insert(fact.time_ms);
             *last = fact.time_ms.max(*last);
         }
+        self.share_actor(at, &mut fact);
         let facts = self.partitions.entry(at).or_insert_with(no_facts);
-        if let Some(last) = facts.back().filter(|last| last.actor == fact.actor) {
-            fact.actor = Arc::clone(&last.actor);
-        }
         facts.push_back(fact);
     }
 
