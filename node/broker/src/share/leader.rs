@@ -188,13 +188,14 @@ impl ShareLeader {
         let seen = self.shard.read(|state| {
             let share = state.share_partition(&self.key)?;
             let locks = locks.as_mut().filter(|locks| locks.epoch == share.epoch)?;
-            let unfinished = share.unfinished_count() + locks.locked_beyond(share.end);
+            let stored = share.unfinished_count();
+            let unfinished = stored + locks.locked_beyond(share.end);
             let added = unfinished - std::mem::replace(counted, unfinished);
             let of_node = self.unfinished_of_node.fetch_add(added, Ordering::Relaxed) + added;
             let partition = state.partition(self.key.at)?;
             let team_room = of_team.hold(unfinished.unsigned_abs()).unwrap_or(0);
             let is_node_full = of_node >= MAX_UNFINISHED || team_room == 0;
-            Some(work(&mut ShareView {
+            let mut view = ShareView {
                 at: self.key.at,
                 locks,
                 share,
@@ -204,7 +205,11 @@ impl ShareLeader {
                 pauses: &core.shares.pauses,
                 is_paused: core.shares.pauses.is_paused(self.shard.id(), self.id.term),
                 is_node_full,
-            }))
+            };
+            let outcome = work(&mut view);
+            // Otherwise all fetches that wait for a quorum would have seen the same room.
+            of_team.hold((stored + view.locks.locked_beyond(share.end)).unsigned_abs());
+            Some(outcome)
         });
         seen.ok_or_else(|| no_leader("the group's start offset has just been reset or deleted"))
     }
