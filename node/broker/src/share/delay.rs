@@ -48,11 +48,7 @@ impl DueRecords {
         let mut next_at = None;
         while !offsets.is_empty() {
             let middle = offsets.start.midpoint(offsets.end);
-            let appended_ms = match shard.append_time(at, middle).await {
-                // Retention has just removed the record.
-                Err(StoreError::OutOfRange { .. }) => 0,
-                found => found?.unwrap_or(now_ms),
-            };
+            let appended_ms = append_time(shard, at, middle).await?.unwrap_or(now_ms);
             let age_ms = u64::try_from(now_ms.saturating_sub(appended_ms)).unwrap_or(0);
             let wait = self.delay.saturating_sub(Duration::from_millis(age_ms));
             if wait.is_zero() {
@@ -63,5 +59,20 @@ impl DueRecords {
             }
         }
         Ok(Self { end: offsets.start, next_at, latest: Some((seen_end, latest)), ..self })
+    }
+}
+
+/// Returns a time that is not before a record's append.
+async fn append_time(
+    shard: &Shard,
+    at: TopicPartition,
+    offset: i64,
+) -> Result<Option<i64>, StoreError> {
+    match (shard.append_time(at, offset).await, shard.bundle_holding(at, offset)) {
+        // The estimate within a bundle could be too early.
+        (_, Some(bundle)) => Ok(Some(bundle.last_append_ms)),
+        // Retention has just removed the record.
+        (Err(StoreError::OutOfRange { .. }), None) => Ok(Some(0)),
+        (found, None) => found,
     }
 }

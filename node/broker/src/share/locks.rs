@@ -45,8 +45,8 @@ pub(super) struct RecordLock {
     pub(super) delivery_count: u16,
     /// Decided with the lock, so that a lowered limit gives up no records that came together.
     pub(super) is_last_attempt: bool,
-    /// Whether the leader could take no acknowledgement at some time since then.
-    has_met_outage: bool,
+    /// Whether the holder may have been unable to acknowledge it since then.
+    is_excused: bool,
 }
 
 impl RecordLock {
@@ -136,7 +136,7 @@ impl Locks {
                 until,
                 delivery_count,
                 is_last_attempt,
-                has_met_outage: false,
+                is_excused: false,
             };
             self.claim_until(offsets, Claim::Locked(lock), until);
         }
@@ -222,8 +222,7 @@ impl Locks {
                 AcknowledgeKind::Unlock => self.claims.remove(offsets),
                 AcknowledgeKind::Renew => {
                     let holder = member.clone();
-                    let renewed =
-                        RecordLock { holder, since, until, has_met_outage: false, ..lock };
+                    let renewed = RecordLock { holder, since, until, is_excused: false, ..lock };
                     self.claim_until(offsets, Claim::Locked(renewed), until);
                 }
             }
@@ -238,8 +237,20 @@ impl Locks {
 
     /// Lets the present locks end without a failed delivery.
     pub(super) fn note_outage(&mut self) {
-        for (offsets, lock) in self.locks_where(|lock| !lock.has_met_outage) {
-            self.claims.insert(offsets, Claim::Locked(RecordLock { has_met_outage: true, ..lock }));
+        self.excuse(|_| true);
+    }
+
+    /// The same for the holder of a record that an operator takes away: its next acknowledgements
+    /// are refused together with that one.
+    pub(super) fn excuse_holder_of(&mut self, offset: i64) {
+        if let Some(Claim::Locked(taken)) = self.claims.get(&offset).cloned() {
+            self.excuse(|lock| lock.holder.id == taken.holder.id);
+        }
+    }
+
+    fn excuse(&mut self, is_meant: impl Fn(&RecordLock) -> bool) {
+        for (offsets, lock) in self.locks_where(|lock| !lock.is_excused && is_meant(lock)) {
+            self.claims.insert(offsets, Claim::Locked(RecordLock { is_excused: true, ..lock }));
         }
     }
 
@@ -263,7 +274,7 @@ impl Locks {
             let had_others = lock.is_last_attempt && self.is_busy(member, lock.since.elapsed());
             self.abandoned_at.insert(member.clone(), Instant::now());
             self.isolated.take_if(|isolated| isolated == member);
-            if !lock.has_met_outage || mutants::planted!("outage-counts") {
+            if !lock.is_excused || mutants::planted!("outage-counts") {
                 self.claims.insert(offsets.clone(), Claim::Settling);
                 abandoned.push(AbandonedLock { offsets, lock, had_others });
             }

@@ -71,7 +71,7 @@ impl ShareView<'_> {
         } else if self.has_available(Eligible::Ordinary) || self.has_available(Eligible::Isolated) {
             return None;
         } else if self.is_node_full && held_back > 0 {
-            let why = "the leader's node has no room for more unfinished records of this group";
+            let why = "the leader's node, or the team's allowance there, has no room for more unfinished records";
             (Obstacle::NodeLimit, why.to_owned())
         } else if let Some(KeyBacklog { first_offset, later_records }) = longest {
             let others = if held_back > 0 { format!("; {at_limit}") } else { String::new() };

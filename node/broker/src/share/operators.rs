@@ -73,7 +73,9 @@ impl ShareGroups {
         let topic = leader.settings(core)?.dead_letter_topic.clone();
         if !operation.validate_only {
             let pending = settle(core, &leader, |view| {
-                Ok(vec![(offset..offset + 1, outcome(view, offset)?)])
+                let outcome = outcome(view, offset)?;
+                view.locks.excuse_holder_of(offset);
+                Ok(vec![(offset..offset + 1, outcome)])
             });
             pending?.applied(operation.deadline).await?;
         }
