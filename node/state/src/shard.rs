@@ -317,7 +317,8 @@ impl ShardState {
             CatalogCommand::DeleteTopic { topic, .. } => Some(*topic),
             _ => None,
         };
-        let reply = catalog.apply(command).unwrap_or_else(Reply::Refused);
+        let creator = record.as_ref().filter(|_| is_fair).map_or("", |record| &record.principal);
+        let reply = catalog.apply_as(command, creator).unwrap_or_else(Reply::Refused);
         if let (Some(topic), Reply::Topic { .. }) = (goes, &reply) {
             self.deleted.record(topic, at.index);
         }

@@ -48,19 +48,20 @@ fn growth(
     teams: &KnownTeams,
     catalog: &Catalog,
     command: &CatalogCommand,
+    principal: &str,
 ) -> Option<CatalogGrowth> {
     match command {
         CatalogCommand::Schema(entry) => of_schema(teams, catalog, entry),
         CatalogCommand::AlterGroup { group, ops, .. } => {
             let is_new = !catalog.group_configs().contains_key(group)
                 && ops.iter().any(|(_, value)| value.is_some());
-            Some((teams.of_name(group)?, GroupSettings, u64::from(is_new)))
+            Some((teams.of(group, principal)?, GroupSettings, u64::from(is_new)))
         }
         CatalogCommand::CreateTopic { topic, name, partitions, .. }
         | CatalogCommand::Mirror { topic, change: MirrorChange::Create { name, partitions, .. } }
             if catalog.topic_named(name).is_none() && !is_audit_topic_id(*topic) =>
         {
-            Some((teams.of_name(name)?, Partitions, u64::try_from(*partitions).ok()?))
+            Some((teams.of(name, principal)?, Partitions, u64::try_from(*partitions).ok()?))
         }
         CatalogCommand::AddPartitions { topic, total }
         | CatalogCommand::Mirror {
@@ -69,7 +70,7 @@ fn growth(
         } => {
             let topic = catalog.topic(*topic)?;
             let added = usize::try_from(*total).ok()?.checked_sub(topic.partition_shards.len())?;
-            Some((teams.of_name(&topic.name)?, Partitions, added as u64))
+            Some((teams.of_topic(topic)?, Partitions, added as u64))
         }
         _ => None,
     }
@@ -79,13 +80,14 @@ fn growth(
 pub(crate) fn admit_catalog_change(
     core: &BrokerCore,
     command: &CatalogCommand,
+    principal: &str,
 ) -> Result<(), Failure> {
     let Some(teams) = core.allowances.teams() else { return Ok(()) };
     let added = core.catalog(|catalog| match command {
         CatalogCommand::Access(AccessChange::OwnedAcls { add, .. }) => {
             of_acls(&teams, catalog, add)
         }
-        _ => Vec::from_iter(growth(&teams, catalog, command)),
+        _ => Vec::from_iter(growth(&teams, catalog, command, principal)),
     });
     // A node that is replacing its catalog must still be able to propose its own changes.
     for (team, resource, amount) in added.unwrap_or_default() {

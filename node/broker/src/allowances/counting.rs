@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_node_consensus::Shard;
-use waymark_node_state::access::{ANONYMOUS, ResourceType, SharedResource, Team};
+use waymark_node_state::access::{
+    ANONYMOUS, ResourceType, SharedResource, Team, is_audit_topic_id,
+};
 use waymark_node_state::groups::MemberProtocol;
 use waymark_node_state::schemas::{SchemaRegistry, schema_bytes, subject_bytes, version_bytes};
 use waymark_node_state::{Catalog, ShardState};
@@ -25,12 +27,11 @@ pub(super) fn member_bytes(protocols: &[MemberProtocol]) -> u64 {
 }
 
 pub(super) fn teams_of_topics(teams: &KnownTeams, catalog: &Catalog) -> BTreeMap<TopicId, Team> {
-    let prefixes = teams.all().filter(|team| !team.is_user());
-    // A longer prefix comes later, and takes its topics over.
-    let each = prefixes.flat_map(|team| {
-        catalog.tenant_topics(team.name()).map(move |topic| (topic.id, team.clone()))
-    });
-    each.collect()
+    if teams.all().next().is_none() {
+        return BTreeMap::new();
+    }
+    let topics = catalog.topics().filter(|topic| !is_audit_topic_id(topic.id));
+    topics.filter_map(|topic| Some((topic.id, teams.of_topic(topic)?))).collect()
 }
 
 /// One look at a replica's state.
@@ -108,7 +109,8 @@ impl ReplicaCounter<'_> {
         let state = self.state;
         for (at, _) in state.partitions() {
             let Some(team) = topics.get(&at.topic) else { continue };
-            let producers = state.producers(at).into_iter().flatten();
+            // A user answers for its own producers, not for all that write to its topics.
+            let producers = state.producers(at).filter(|_| !team.is_user()).into_iter().flatten();
             let busy = producers.filter(|(_, producer)| producer.last_append_ms() >= since_ms);
             self.add(Some(team.clone()), SharedResource::Producers, busy.count() as u64);
             let sealed = shard.store().segments(at).len().saturating_sub(1);
@@ -124,7 +126,8 @@ impl ReplicaCounter<'_> {
             self.add(Some(team.clone()), SharedResource::Partitions, partitions as u64);
         }
         for name in catalog.group_configs().keys() {
-            self.add(teams.of_name(name), SharedResource::GroupSettings, 1);
+            let team = teams.of(name, catalog.settings_creator(name));
+            self.add(team, SharedResource::GroupSettings, 1);
         }
         for acl in catalog.access().acls.iter().filter(|acl| acl.kind != ResourceType::Cluster) {
             self.add(teams.of_name(&acl.name), SharedResource::Acls, 1);

@@ -65,9 +65,9 @@ impl Allowances {
     }
 
     /// Returns the lease of one more erasure in this topic, if its team has room.
-    pub(crate) fn erasure(&self, topic: &str) -> Result<TeamLease, Failure> {
-        let mut lease = self.lease(SharedResource::Erasures, |teams| teams.of_name(topic));
-        let team = self.teams().and_then(|teams| teams.of_name(topic));
+    pub(crate) fn erasure(&self, topic: &str, creator: &str) -> Result<TeamLease, Failure> {
+        let mut lease = self.lease(SharedResource::Erasures, |teams| teams.of(topic, creator));
+        let team = self.teams().and_then(|teams| teams.of(topic, creator));
         let most = lease.of_team.as_ref().map_or(0, |(_, most)| *most);
         match (lease.hold(1), team) {
             (None, Some(team)) => {

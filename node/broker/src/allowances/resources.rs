@@ -25,36 +25,35 @@ impl CountedIn {
 /// One row of the table.
 pub(super) struct ResourceRule {
     pub(super) counted_in: CountedIn,
-    /// Whether the cluster knows which user has taken it.
-    pub(super) has_user: bool,
     cure: &'static str,
 }
 
 pub(super) fn rule(resource: SharedResource) -> ResourceRule {
     use CountedIn::{Cluster, Node, Shard};
     use SharedResource as Is;
-    let (counted_in, has_user, cure) = match resource {
-        Is::Groups => (Node, true, "Delete unused groups"),
-        Is::OffsetBytes => (Node, true, "Delete unused groups, commit less metadata"),
-        Is::MemberBytes => (Node, true, "Stop unused members"),
-        Is::UnfinishedRecords => (Node, true, "Finish records, delete unused share groups"),
-        Is::GroupSettings => (Cluster, false, "Unset the settings of unused groups"),
-        Is::Producers => (Shard, true, "Let programs keep their producers"),
-        Is::TransactionalIds => (Shard, true, "Let programs reuse their ids"),
-        Is::TransactionEntries | Is::PendingOffsets => (Shard, true, "End open transactions"),
-        Is::SchemaBytes => (Cluster, true, "Delete unused subjects permanently"),
-        Is::Partitions => (Cluster, false, "Delete unused topics"),
-        Is::SegmentFiles => (Node, false, "Raise segment.ms and segment.bytes and delete records"),
-        Is::Acls => (Cluster, false, "Use roles and prefixes"),
-        Is::FetchSessions => (Node, true, "Stop unused consumers"),
-        Is::Erasures => (Node, false, "Wait for the earlier erasures"),
+    let (counted_in, cure) = match resource {
+        Is::Groups => (Node, "Delete unused groups"),
+        Is::OffsetBytes => (Node, "Delete unused groups, commit less metadata"),
+        Is::MemberBytes => (Node, "Stop unused members"),
+        Is::UnfinishedRecords => (Node, "Finish records, delete unused share groups"),
+        Is::GroupSettings => (Cluster, "Unset the settings of unused groups"),
+        Is::Producers => (Shard, "Let programs keep their producers"),
+        Is::TransactionalIds => (Shard, "Let programs reuse their ids"),
+        Is::TransactionEntries | Is::PendingOffsets => (Shard, "End open transactions"),
+        Is::SchemaBytes => (Cluster, "Delete unused subjects permanently"),
+        Is::Partitions => (Cluster, "Delete unused topics"),
+        Is::SegmentFiles => (Node, "Raise segment.ms and segment.bytes and delete records"),
+        Is::Acls => (Cluster, "Use roles and prefixes"),
+        Is::FetchSessions => (Node, "Stop unused consumers"),
+        Is::Erasures => (Node, "Wait for the earlier erasures"),
     };
-    ResourceRule { counted_in, has_user, cure }
+    ResourceRule { counted_in, cure }
 }
 
-/// Returns whether a user can have an allowance of a resource.
+/// Returns whether a user can have an allowance of a resource. Only administrators and owners add
+/// ACLs, and [`MAX_OWNED_ACLS`] bounds every owned prefix.
 pub(crate) fn has_user(resource: SharedResource) -> bool {
-    rule(resource).has_user
+    resource != SharedResource::Acls
 }
 
 /// Returns the default allowance: a quarter of what all teams share, where that has a bound.
@@ -81,7 +80,7 @@ pub(super) fn default_amount(resource: SharedResource, options: &BrokerOptions) 
 
 /// Words a team's use with its cure, for refusals and notes.
 pub(super) fn explain(resource: SharedResource, used: u64, most: u64) -> String {
-    let ResourceRule { counted_in, cure, .. } = rule(resource);
+    let ResourceRule { counted_in, cure } = rule(resource);
     let place = counted_in.word();
     let raise = "have an administrator raise it with `waymark quota set-allowance`";
     format!("it uses {used} of its allowance of {most} {resource} per {place}. {cure}, or {raise}")

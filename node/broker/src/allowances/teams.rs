@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use waymark_node_state::access::{
     ANONYMOUS, AllowanceSettings, SharedResource, Team, TenantLimits,
 };
+use waymark_node_state::catalog::TopicEntry;
 use waymark_node_state::groups::{Actor, Group};
 use waymark_node_state::{Catalog, Feature};
 
-use super::resources::{default_amount, rule};
+use super::resources::{default_amount, has_user};
 use crate::BrokerOptions;
 use crate::access::USER;
 
@@ -75,6 +76,11 @@ impl KnownTeams {
         self.of_name(name).or_else(|| self.of_user(principal))
     }
 
+    /// Like [`Self::of`], for a topic.
+    pub(super) fn of_topic(&self, topic: &TopicEntry) -> Option<Team> {
+        self.of(&topic.name, &topic.creator)
+    }
+
     /// Like [`Self::of`], for a group. A new one belongs to its caller.
     pub(super) fn of_group(&self, name: &str, group: Option<&Group>, caller: &str) -> Option<Team> {
         // Users sort last. Without any, no commit needs to read its group's history.
@@ -92,7 +98,7 @@ impl KnownTeams {
     /// Returns a team's allowance, if it has one of this resource.
     pub(super) fn amount(&self, team: &Team, resource: SharedResource) -> Option<u64> {
         let applies = match team {
-            Team::User(_) => rule(resource).has_user,
+            Team::User(_) => has_user(resource),
             Team::Prefix(prefix) => {
                 resource != SharedResource::Partitions
                     || self.limits.covering(prefix).all(|(_, limit)| limit.partitions.is_none())

@@ -9,10 +9,14 @@ use waymark_node_state::access::{
     ANONYMOUS, AccessChange, Acl, AllowanceChange, AuditRecord, Operation, QuotaEntity, Rate,
     ResourceType, SharedResource, Team,
 };
-use waymark_node_state::command::{CommitOffsets, OffsetCommit};
+use waymark_node_state::command::{CatalogCommand, CommitOffsets, OffsetCommit};
 use waymark_node_state::groups::Actor;
+use waymark_node_state::topic_config::KeySet;
 use waymark_proto::batch::ProducerStamp;
-use waymark_proto::failure::FailureCode::{self, MetadataTooLarge, Overloaded, Throttled};
+use waymark_proto::failure::FailureCode::{
+    self, MetadataTooLarge, Overloaded, PolicyViolation, Throttled,
+};
+use waymark_proto::ids::TopicId;
 
 use crate::access::AccessStore as _;
 use crate::admin::{InitRequest, OffsetAdmin as _, TransactionAdmin as _, TransactionalProducer};
@@ -46,6 +50,17 @@ impl BrokerFixture {
 async fn team_with(resource: SharedResource, amount: u64) -> BrokerFixture {
     let node = Box::pin(BrokerFixture::start()).await;
     node.set_allowance("ord", resource, amount).await;
+    node
+}
+
+/// Gives every user a quota, and this allowance.
+async fn users_with(resource: SharedResource, amount: u64) -> BrokerFixture {
+    let node = Box::pin(BrokerFixture::start()).await;
+    let entity = QuotaEntity { user: Some(String::new()), client_id: None };
+    apply(&node, AccessChange::Quota { entity, rates: [(Rate::Requests, 9)].into() }).await;
+    let amounts = [(resource, amount)].into();
+    let change = AllowanceChange { team: Team::User(String::new()), only_warns: None, amounts };
+    apply(&node, AccessChange::Allowances(change)).await;
     node
 }
 
@@ -108,12 +123,7 @@ async fn an_allowance_that_only_warns_refuses_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn under_a_default_quota_each_user_is_a_team_and_anonymous_callers_are_none() {
-    let node = Box::pin(BrokerFixture::start()).await;
-    let entity = QuotaEntity { user: Some(String::new()), client_id: None };
-    apply(&node, AccessChange::Quota { entity, rates: [(Rate::Requests, 9)].into() }).await;
-    let amounts = [(SharedResource::Groups, 1)].into();
-    let change = AllowanceChange { team: Team::User(String::new()), only_warns: None, amounts };
-    apply(&node, AccessChange::Allowances(change)).await;
+    let node = users_with(SharedResource::Groups, 1).await;
     let mut passed = Vec::new();
     for principal in ["User:ann", "User:ann", "User:bob", ANONYMOUS, ANONYMOUS] {
         let actor = Actor { address: format!("{principal}@host"), ..Actor::default() };
@@ -147,12 +157,7 @@ async fn a_new_producer_waits_until_another_of_its_team_is_idle() {
 
 #[tokio::test(start_paused = true)]
 async fn a_user_with_only_a_quota_has_an_allowance_of_producers_and_each_counts_once() {
-    let node = Box::pin(BrokerFixture::start()).await;
-    let entity = QuotaEntity { user: Some(String::new()), client_id: None };
-    apply(&node, AccessChange::Quota { entity, rates: [(Rate::Requests, 9)].into() }).await;
-    let amounts = [(SharedResource::Producers, 1)].into();
-    let change = AllowanceChange { team: Team::User(String::new()), only_warns: None, amounts };
-    apply(&node, AccessChange::Allowances(change)).await;
+    let node = users_with(SharedResource::Producers, 1).await;
     let send = |principal: &str, id, base_sequence| {
         let sent = to(0, batch(1, Some(ProducerStamp { id, epoch: 0, base_sequence })));
         node.broker.append_for(sent, principal).map_err(|refusal| refusal.code)
@@ -249,8 +254,86 @@ async fn an_owner_adds_no_acl_beyond_the_allowance() {
 #[tokio::test(start_paused = true)]
 async fn a_team_with_waiting_erasures_holds_up_only_its_own() {
     let node = team_with(SharedResource::Erasures, 1).await;
-    let erase = |topic: &str| node.broker.core.allowances.erasure(topic);
+    let erase = |topic: &str| node.broker.core.allowances.erasure(topic, "");
     let _waiting = erase("orders").unwrap();
     assert_eq!(erase("orders").unwrap_err().code, Overloaded);
     assert!(erase("other").is_ok());
+}
+
+/// Returns whether a user's change is within the allowances.
+async fn admits(node: &BrokerFixture, user: &str, command: CatalogCommand) -> bool {
+    let record = AuditRecord { principal: format!("User:{user}"), ..AuditRecord::default() };
+    let command = CatalogCommand::Audited(record, Box::new(command));
+    let done =
+        node.broker.core.change_catalog(command, FailureCode::InvalidConfig, deadline()).await;
+    sleep(SURVEYED).await;
+    done.inspect_err(|refusal| assert_eq!(refusal.code, PolicyViolation)).is_ok()
+}
+
+fn topic_id(number: u8) -> TopicId {
+    TopicId([number; 16])
+}
+
+fn creation(number: u8) -> CatalogCommand {
+    CatalogCommand::CreateTopic {
+        topic: topic_id(number),
+        name: format!("topic{number}"),
+        partitions: 1,
+        replication: 1,
+        configs: Vec::new(),
+        keys: KeySet::Original,
+        time_ms: NOON,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn partitions_count_for_the_creator_of_their_topic() {
+    let node = users_with(SharedResource::Partitions, 1).await;
+    assert!(admits(&node, "ann", creation(21)).await);
+    let node = Box::pin(node.restart()).await;
+    sleep(SURVEYED).await;
+    assert!(!admits(&node, "ann", creation(22)).await);
+    let growth = CatalogCommand::AddPartitions { topic: topic_id(21), total: 2 };
+    assert!(!admits(&node, "bob", growth).await);
+    assert!(admits(&node, "bob", creation(22)).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_without_room_for_files_holds_up_only_the_topics_that_it_created() {
+    let node = users_with(SharedResource::SegmentFiles, 1).await;
+    assert!(admits(&node, "ann", creation(21)).await);
+    assert!(admits(&node, "bob", creation(22)).await);
+    let core = &node.broker.core;
+    let counts = [((Team::User("ann".to_owned()), SharedResource::SegmentFiles), 1)].into();
+    let shard = node.shard().id();
+    core.allowances.counted.lock().insert(shard, counts);
+    core.allowances.lacks_files.store(true, std::sync::atomic::Ordering::Relaxed);
+    let takes_records = |number| super::check_segment_files(core, topic_id(number)).is_ok();
+    assert_eq!([21, 22].map(takes_records), [false, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn group_settings_count_for_their_first_user_until_all_are_unset() {
+    let set = |group: &str, value: Option<&str>| CatalogCommand::AlterGroup {
+        group: group.to_owned(),
+        ops: vec![("share.auto.offset.reset".to_owned(), value.map(str::to_owned))],
+    };
+    let node = users_with(SharedResource::GroupSettings, 1).await;
+    assert!(admits(&node, "ann", set("a", Some("earliest"))).await);
+    assert!(admits(&node, "bob", set("a", Some("latest"))).await);
+    let node = Box::pin(node.restart()).await;
+    sleep(SURVEYED).await;
+    assert!(!admits(&node, "ann", set("b", Some("earliest"))).await);
+    assert!(admits(&node, "bob", set("a", None)).await);
+    assert!(admits(&node, "bob", set("a", Some("earliest"))).await);
+    assert!(admits(&node, "ann", set("b", Some("earliest"))).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn erasures_count_for_the_creator_of_their_topic() {
+    let node = users_with(SharedResource::Erasures, 1).await;
+    let allowances = &node.broker.core.allowances;
+    let _waiting = allowances.erasure("a", "User:ann").unwrap();
+    assert_eq!(allowances.erasure("b", "User:ann").unwrap_err().code, Overloaded);
+    assert!(allowances.erasure("c", "User:bob").is_ok());
 }

@@ -24,7 +24,8 @@ pub(crate) fn check_segment_files(core: &BrokerCore, topic: TopicId) -> Result<(
         return Ok(());
     }
     let Some(teams) = core.allowances.teams() else { return Ok(()) };
-    let Some(team) = core.topic_name(topic).and_then(|name| teams.of_name(&name)) else {
+    let Some(team) = core.catalog(|catalog| teams.of_topic(catalog.topic(topic)?)).ok().flatten()
+    else {
         return Ok(());
     };
     let most = teams.enforced(&team, SegmentFiles);

@@ -30,8 +30,11 @@ impl ErasureAdmin for Broker {
                        it, but also removes the older records of every other key";
             return Err(failure(FailureCode::PolicyViolation, why));
         }
-        let topic = self.core.topic_name(erasure.at.topic).unwrap_or_default();
-        let lease = self.core.allowances.erasure(&topic);
+        let found = self.core.catalog(|catalog| {
+            catalog.topic(erasure.at.topic).map(|topic| (topic.name.clone(), topic.creator.clone()))
+        });
+        let (topic, creator) = found.ok().flatten().unwrap_or_default();
+        let lease = self.core.allowances.erasure(&topic, &creator);
         self.core.erasures.await_outcome(erasure, lease, deadline).await
     }
 

@@ -43,8 +43,11 @@ impl BrokerCore {
         invalid: FailureCode,
         deadline: Instant,
     ) -> Result<Reply, Failure> {
-        let plain = if let CatalogCommand::Audited(_, inner) = &command { inner } else { &command };
-        crate::allowances::admit_catalog_change(self, plain)?;
+        let (plain, principal) = match &command {
+            CatalogCommand::Audited(record, inner) => (&**inner, record.principal.as_str()),
+            plain => (plain, ""),
+        };
+        crate::allowances::admit_catalog_change(self, plain, principal)?;
         let repeatable = matches!(
             plain,
             CatalogCommand::CreateTopic { .. }

@@ -37,10 +37,12 @@ impl Catalog {
                 "at most {MAX_CONFIGURED_GROUPS} groups can have settings: unset those of unused groups"
             )));
         }
-        match configs.is_empty() {
-            true => self.group_configs.remove(&group),
-            false => self.group_configs.insert(group.clone(), configs),
-        };
+        if configs.is_empty() {
+            self.group_configs.remove(&group);
+            self.settings_creators.remove(&group);
+        } else {
+            self.group_configs.insert(group.clone(), configs);
+        }
         self.dirty.group_configs.insert(group);
         self.note_change();
         Ok(Reply::Done)

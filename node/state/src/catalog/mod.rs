@@ -6,6 +6,7 @@
 //! (S12).
 
 mod audit_topic;
+mod creators;
 mod group_configs;
 mod incarnations;
 mod limits;
@@ -72,6 +73,8 @@ pub struct Catalog {
     pub(crate) access: AccessState,
     pub(crate) schemas: SchemaRegistry,
     pub(crate) group_configs: BTreeMap<String, BTreeMap<String, String>>,
+    /// Who first gave each name in `group_configs` its settings, where that is known.
+    pub(crate) settings_creators: BTreeMap<String, String>,
     pub(crate) topology: Topology,
     pub(crate) bucket_claim: BucketClaim,
     pub(crate) dirty: CatalogDirty,
@@ -119,6 +122,7 @@ impl Default for Catalog {
             access: AccessState::default(),
             schemas: SchemaRegistry::default(),
             group_configs: BTreeMap::new(),
+            settings_creators: BTreeMap::new(),
             topology: Topology::default(),
             bucket_claim: BucketClaim::default(),
             dirty: CatalogDirty::default(),

@@ -42,6 +42,8 @@ pub struct TopicEntry {
     pub version: u64,
     /// When it was created, Unix ms.
     pub created_ms: i64,
+    /// The principal that created it. Empty if unknown.
+    pub creator: String,
     /// Its source, if it is a mirror or was one.
     pub mirror: Option<TopicMirror>,
 }

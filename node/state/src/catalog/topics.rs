@@ -67,6 +67,7 @@ impl Catalog {
             phase: TopicPhase::Creating,
             version: 1,
             created_ms: spec.time_ms,
+            creator: String::new(),
             mirror,
         };
         let created = reply(&entry);

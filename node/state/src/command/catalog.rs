@@ -184,6 +184,7 @@ pub enum CatalogCommand {
     /// Apply another command and, if it changes anything, add a record to the history.
     Audited(AuditRecord, Box<CatalogCommand>),
     /// The same, but a full history drops a change of its busiest principal, not its oldest.
+    /// A new topic, or the first settings of a group, get the principal as their creator.
     AuditedFairly(AuditRecord, Box<CatalogCommand>),
     /// Allocate a range of producer ids to a node.
     AllocateProducerIds {

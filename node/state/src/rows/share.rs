@@ -24,7 +24,8 @@ pub(super) fn drain(state: &mut ShardState, rows: &mut Vec<Row>) {
         for group in std::mem::take(&mut catalog.dirty.group_configs) {
             let config = |(key, value)| StoredGroupConfig { key, value: Some(value) };
             let message = catalog.group_configs.get(&group).cloned().map(|configs| {
-                GroupConfigsRow { configs: configs.into_iter().map(config).collect() }
+                let creator = catalog.settings_creator(&group).to_owned();
+                GroupConfigsRow { configs: configs.into_iter().map(config).collect(), creator }
             });
             rows.push(row(KeyWriter::new(GROUP_CONFIGS).text(&group).finish(), message));
         }
@@ -95,5 +96,8 @@ pub(super) fn load_configs(
     let stored: GroupConfigsRow = read(FAMILY, value)?;
     let configs = stored.configs.into_iter().filter_map(|config| Some((config.key, config.value?)));
     catalog.group_configs.insert(group.to_owned(), configs.collect());
+    if !stored.creator.is_empty() {
+        catalog.settings_creators.insert(group.to_owned(), stored.creator);
+    }
     Ok(())
 }

@@ -34,6 +34,7 @@ fn to_stored(topic: &TopicEntry) -> TopicRow {
         },
         version: topic.version,
         created_ms: topic.created_ms,
+        creator: topic.creator.clone(),
         mirror: topic.mirror.as_ref().map(stored_topic_mirror),
     }
 }
@@ -60,6 +61,7 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
         phase,
         version: message.version,
         created_ms: message.created_ms,
+        creator: message.creator,
         mirror: message.mirror.map(topic_mirror).transpose().map_err(malformed)?,
     };
     let named = phase != TopicPhase::Deleting;

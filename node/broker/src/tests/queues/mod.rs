@@ -78,8 +78,12 @@ impl QueueNode {
 
     /// Returns the number of partitions that the member gets.
     async fn join(&self) -> usize {
+        self.join_group(GROUP).await
+    }
+
+    async fn join_group(&self, group: &str) -> usize {
         let heartbeat = ShareHeartbeat {
-            group: GROUP.to_owned(),
+            group: group.to_owned(),
             member: "a".to_owned(),
             step: MembershipStep::Join,
             subscription: Some(Subscription {
