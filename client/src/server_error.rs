@@ -87,7 +87,7 @@ call_answers! {
     TransactionDescription ShareHeartbeatResponse ReceiveResponse SettleResponse RedriveResponse
     DescribeSharePartitionsResponse GroupConfigsResponse DescribeTiersResponse CheckBucketResponse
     VerifyBundlesResponse RepairBundleResponse
-    ListLimitsResponse ClaimBucketResponse DescribeAuditResponse
+    ListLimitsResponse ClaimBucketResponse DescribeAuditResponse ListAllowancesResponse
 }
 
 /// Reads a node's error from a failed call's trailers. Returns `None` for a transport error.

@@ -7,8 +7,7 @@ use waymark_node_state::batch::BatchHeader;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 
-use super::records::too_large;
-use super::refusal::no_leader;
+use super::refusal::{no_leader, too_large};
 use super::share::without_forged_letters;
 use super::time_limits::check_time;
 use super::{BrokerCore, batch_validation};

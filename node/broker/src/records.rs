@@ -25,7 +25,7 @@ use super::logs::{
     Watermarks,
 };
 use super::mirror::is_mirror;
-use super::refusal::{failure, not_open, out_of_range, unfollowed, unproposed, unread};
+use super::refusal::{failure, not_open, out_of_range, too_large, unfollowed, unproposed, unread};
 use super::sequence_starts::{PossibleStart, invite_retry_after_move};
 use super::stats::FetchWait;
 use super::tenants::{RetryProbe, Writer};
@@ -287,12 +287,6 @@ impl Broker {
         }
         read
     }
-}
-
-pub(super) fn too_large(largest: i32) -> Failure {
-    let mut failure = failure(FailureCode::BatchTooLarge, format!("at most {largest} bytes"));
-    failure.limit = Some(i64::from(largest));
-    failure
 }
 
 #[async_impl]

@@ -38,6 +38,12 @@ pub(super) fn unfollowed() -> Failure {
     failure
 }
 
+pub(super) fn too_large(largest: i32) -> Failure {
+    let mut failure = failure(FailureCode::BatchTooLarge, format!("at most {largest} bytes"));
+    failure.limit = Some(i64::from(largest));
+    failure
+}
+
 pub(super) fn refused(refusal: &Refusal) -> Failure {
     let code = match refusal {
         Refusal::NoPartition(_) => FailureCode::PartitionNotFound,

@@ -25,8 +25,7 @@ use crate::admin::{AtomicOutcome, AtomicRequest};
 use crate::batch_rules::BatchRules;
 use crate::batch_validation::{check, in_transaction, stamp_time};
 use crate::disk_full::storage_full;
-use crate::records::too_large;
-use crate::refusal::{failure, not_open, refused, unexpected, unproposed};
+use crate::refusal::{failure, not_open, refused, too_large, unexpected, unproposed};
 
 /// The longest time for which an atomic write stays undecided.
 pub(super) const LONGEST: Duration = Duration::from_secs(30);
