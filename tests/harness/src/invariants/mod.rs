@@ -46,7 +46,7 @@ pub struct Invariant {
 }
 
 /// All guarantees that can be checked against a history.
-pub const TABLE: [Invariant; 46] = [
+pub const TABLE: [Invariant; 47] = [
     promise("G1", "an acknowledged record is readable at its offset", lost_ack::check),
     promise(
         "G1b",
