@@ -20,10 +20,11 @@ pub(super) fn offset_bytes(metadata: Option<&str>) -> u64 {
     128 + metadata.map_or(0, str::len).max(128) as u64
 }
 
-/// Returns what a member counts for besides its assignment.
-pub(super) fn member_bytes(protocols: &[MemberProtocol]) -> u64 {
+/// Returns what a member counts for besides its assignment. A short subscription is included.
+pub(super) fn member_bytes(topics: &BTreeSet<String>, protocols: &[MemberProtocol]) -> u64 {
+    let subscribed: usize = topics.iter().map(|name| 64 + name.len()).sum();
     let each = protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len());
-    1_024 + each.sum::<usize>() as u64
+    (subscribed.max(1_024) + each.sum::<usize>()) as u64
 }
 
 pub(super) fn teams_of_topics(teams: &KnownTeams, catalog: &Catalog) -> BTreeMap<TopicId, Team> {
@@ -70,7 +71,8 @@ impl ReplicaCounter<'_> {
             let offsets = state.group_commits(name);
             let offsets = offsets.map(|(_, stored)| offset_bytes(stored.metadata.as_deref()));
             let members = group.members.values().map(|member| {
-                member_bytes(&member.classic.protocols) + member.classic.assignment.len() as u64
+                member_bytes(&member.subscription.names, &member.classic.protocols)
+                    + member.classic.assignment.len() as u64
             });
             self.add(team.clone(), SharedResource::OffsetBytes, offsets.sum());
             self.add(team.clone(), SharedResource::MemberBytes, members.sum());

@@ -5,9 +5,7 @@ use waymark_node_consensus::Shard;
 use waymark_node_state::ShardState;
 use waymark_node_state::access::SharedResource::{Groups, MemberBytes, OffsetBytes};
 use waymark_node_state::command::{CommitOffsets, OffsetCommit};
-use waymark_node_state::groups::{
-    Actor, Group, GroupChange, GroupEntry, MemberProtocol, RebalanceStep,
-};
+use waymark_node_state::groups::{Actor, Group, GroupChange, GroupEntry, RebalanceStep};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
@@ -32,26 +30,24 @@ fn offset_growth<'a>(
 }
 
 /// A member that joins again, or replaces a static one, adds only what it has grown by.
-fn join_growth(
-    group: Option<&Group>,
-    id: &str,
-    instance: Option<&str>,
-    protocols: &[MemberProtocol],
-) -> u64 {
+fn join_growth(group: Option<&Group>, id: &str, instance: Option<&str>, bytes: u64) -> u64 {
     let known = group.and_then(|group| {
         group.members.get(id).or_else(|| group.members.get(group.static_member(instance?)?))
     });
-    let before = known.map_or(0, |member| member_bytes(&member.classic.protocols));
-    member_bytes(protocols).saturating_sub(before)
+    let before = known
+        .map_or(0, |member| member_bytes(&member.subscription.names, &member.classic.protocols));
+    bytes.saturating_sub(before)
 }
 
 fn member_growth(group: Option<&Group>, change: &GroupChange) -> u64 {
     match change {
         GroupChange::Join(join) | GroupChange::JoinShare(join) => {
-            join_growth(group, &join.member, join.instance.as_deref(), &[])
+            let bytes = member_bytes(&join.subscription.names, &[]);
+            join_growth(group, &join.member, join.instance.as_deref(), bytes)
         }
         GroupChange::Rebalance(RebalanceStep::Join(join)) => {
-            join_growth(group, &join.member, join.instance.as_deref(), &join.protocols)
+            let bytes = member_bytes(&join.topics, &join.protocols);
+            join_growth(group, &join.member, join.instance.as_deref(), bytes)
         }
         GroupChange::Rebalance(RebalanceStep::Assign(assigned)) => {
             // An ordinary assignment passes: without it, the admitted members would read nothing.

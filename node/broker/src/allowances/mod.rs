@@ -117,7 +117,11 @@ impl Allowances {
             let used = used(&counted, &key, addition.shard);
             let most = teams.enforced(&addition.team, resource);
             if used.saturating_add(amount) > most {
-                return Err(refusal(addition.code, &key, used, most));
+                let mut refused = refusal(addition.code, &key, used, most);
+                if used < most {
+                    refused.message = format!("{}. This would add {amount}", refused.message);
+                }
+                return Err(refused);
             }
         }
         let counts = counted.entry(addition.shard).or_default();

@@ -32,6 +32,7 @@ use super::settings::GroupSettings;
 use super::settlements::{enqueue, flush};
 use crate::BrokerCore;
 use crate::access::{Guard, Operation};
+use crate::allowances::admit_producer;
 use crate::batch_validation::stamp_time;
 use crate::disk_full::storage_full;
 use crate::refusal::{failure, not_open, refused, unexpected, unproposed};
@@ -201,7 +202,7 @@ async fn write_batch(core: &Arc<BrokerCore>, leader: &Arc<ShareLeader>) -> Resul
             return store(core, leader, &share, finishing(&pending.offsets)).await;
         }
         // An empty batch for another topic withdraws the pending one.
-        let empty = next_batch(core, &share, source, &[]).await?;
+        let empty = next_batch(core, &share, source).await?;
         store(core, leader, &share, ShareChange::Letters(empty.clone())).await?;
         share.letters = Some(empty);
     }
@@ -263,9 +264,14 @@ async fn send(
             (batch.clone(), writer.all_letters(&dead).await?)
         }
         None => {
+            let mut batch = next_batch(core, share, destination.at).await?;
+            if let Some(author) = author {
+                admit_letter_producer(core, destination, batch.producer_id, author)?;
+            }
             let dead = records_at(share, share.dead().take(LETTERS_PER_BATCH));
             let letters = writer.first_letters(&dead).await?;
-            (next_batch(core, share, destination.at, &letters).await?, letters)
+            batch.offsets = letters.iter().map(|letter| letter.offset).collect();
+            (batch, letters)
         }
     };
     let encoded = encode(core, &batch, letters).await?;
@@ -287,16 +293,29 @@ async fn send(
     store(core, leader, share, finishing(&batch.offsets)).await
 }
 
+/// Each share partition writes as a producer of its own, so a wide queue could fill a shard.
+fn admit_letter_producer(
+    core: &BrokerCore,
+    destination: &LetterDestination,
+    producer_id: i64,
+    author: &Guard,
+) -> Result<(), Failure> {
+    let Some(shard) = core.consensus.shard(destination.shard) else { return Ok(()) };
+    // This code makes the wait a team's mistake, and no problem of the cluster.
+    admit_producer(core, &shard, destination.at, producer_id, author.caller().login.principal())
+        .map_err(|refusal| failure(FailureCode::PolicyViolation, refusal.message.clone()))
+}
+
 fn too_large() -> Failure {
     let why = "they are too large: raise max.message.bytes of the topic for dead letters";
     failure(FailureCode::BatchTooLarge, why)
 }
 
+/// Returns a batch without letters, under the next producer epoch.
 async fn next_batch(
     core: &BrokerCore,
     share: &SharePartition,
     destination: TopicPartition,
-    letters: &[PlainRecord],
 ) -> Result<LetterBatch, Failure> {
     let next_epoch =
         |last: &LetterBatch| Some((last.producer_id, last.producer_epoch.checked_add(1)?));
@@ -304,8 +323,7 @@ async fn next_batch(
         Some(producer) => producer,
         None => (core.new_producer_id(Instant::now() + PROPOSAL_TIME).await?, 0),
     };
-    let offsets = letters.iter().map(|letter| letter.offset).collect();
-    Ok(LetterBatch { offsets, destination, producer_id, producer_epoch })
+    Ok(LetterBatch { offsets: Vec::new(), destination, producer_id, producer_epoch })
 }
 
 async fn encode(

@@ -6,6 +6,7 @@ use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 use waymark_node_base::compute::Compute;
 use waymark_node_config::{AuthMode, AuthSection, BrokerSection};
+use waymark_node_state::access::SharedResource;
 use waymark_proto::batch::decode;
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
@@ -222,4 +223,19 @@ async fn many_batches_of_letters_leave_one_read_and_one_write_in_the_audit_topic
     let read = queue.node.0.read(ReadAt { at: events, ..from(0, 0) }).await.unwrap();
     let values = decode(read.bytes.join()).unwrap().into_iter().filter_map(|record| record.value);
     assert_eq!(values.filter(|value| String::from_utf8_lossy(value).contains(ANN)).count(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn letters_wait_while_the_team_of_their_topic_has_no_room_for_a_producer() {
+    let queue = AuthoredQueue::of_ann().await;
+    queue.node.0.set_allowance("failed", SharedResource::Producers, 1).await;
+    queue.node.create_for_letters("failed-too", "1000").await;
+    for _ in 0..2 {
+        assert_eq!(queue.fail_a_job().await, "");
+    }
+    queue.set(ADMIN, DEAD_LETTER_TOPIC, "failed-too").await;
+    let why = queue.fail_a_job().await;
+    assert!(why.contains("allowance of 1 producers"), "{why}");
+    queue.node.0.set_allowance("failed", SharedResource::Producers, 2).await;
+    assert_eq!(queue.node.health().await, "");
 }
