@@ -67,6 +67,9 @@ pub(crate) struct Allowances {
     producers: Mutex<AdmittedProducers>,
     /// When a refused team may have its use counted again. Each survey empties it.
     next_recounts: Mutex<BTreeMap<(ShardId, Team), Instant>>,
+    /// When a team last asked for more than its whole allowance, and for how much. Its use does not
+    /// show that, and Kafka's clients may retry without a word.
+    oversized: Mutex<BTreeMap<(Team, SharedResource), (Instant, u64)>>,
     leased: Mutex<BTreeMap<(Team, SharedResource), Arc<AtomicU64>>>,
 }
 
@@ -120,6 +123,9 @@ impl Allowances {
                 let mut refused = refusal(addition.code, &key, used, most);
                 if used < most {
                     refused.message = format!("{}. This would add {amount}", refused.message);
+                }
+                if amount > most {
+                    self.oversized.lock().insert(key, (Instant::now(), amount));
                 }
                 return Err(refused);
             }

@@ -26,6 +26,7 @@ const PAUSE_FACTOR: u32 = 100;
 const SHORTEST_PAUSE: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 const ANSWER_TIME: Duration = Duration::from_secs(1);
+const OVERSIZED_NOTE_TIME: Duration = Duration::from_secs(60);
 const MOST_NOTES: usize = 20;
 
 /// One allowance of one team.
@@ -122,6 +123,20 @@ fn notes(teams: &KnownTeams, uses: &UseCounts) -> Vec<Note> {
     each.take(MOST_NOTES).collect()
 }
 
+/// Names the teams that have lately asked for more than a whole allowance.
+fn oversized_notes(allowances: &Allowances) -> Vec<Note> {
+    let mut oversized = allowances.oversized.lock();
+    oversized.retain(|_, (asked, _)| asked.elapsed() < OVERSIZED_NOTE_TIME);
+    let each = oversized.iter().map(|((team, resource), (_, amount))| Note {
+        subject: format!("request of {team} for {resource}"),
+        message: format!(
+            "it was refused, because {amount} is more than the whole allowance. Ask for less, or \
+             have an administrator raise it with `waymark quota set-allowance`"
+        ),
+    });
+    each.take(MOST_NOTES).collect()
+}
+
 async fn survey(core: &BrokerCore) -> Result<(), Failure> {
     let teams = refresh(core)?;
     let mut uses = count_replicas(core, &teams).await?;
@@ -133,6 +148,7 @@ async fn survey(core: &BrokerCore) -> Result<(), Failure> {
     core.allowances.next_recounts.lock().clear();
     core.allowances.round.fetch_add(1, Ordering::Release);
     core.consensus.set_notes("allowances", notes(&teams, &uses));
+    core.consensus.set_notes("oversized requests", oversized_notes(&core.allowances));
     let uses = uses.into_iter().map(|((team, resource), used)| (team, resource, used));
     core.consensus.set_team_uses(uses.collect());
     Ok(())

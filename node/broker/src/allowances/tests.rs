@@ -143,6 +143,17 @@ async fn only_a_commit_that_adds_bytes_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn health_names_a_request_beyond_a_whole_allowance_for_a_minute() {
+    let node = team_with(SharedResource::OffsetBytes, 256).await;
+    assert_eq!(commit(&node, offsets("ord", 129)).await, Err(MetadataTooLarge));
+    for (pause, is_noted) in [(SURVEYED, true), (Duration::from_secs(60), false)] {
+        sleep(pause).await;
+        let notes = node.consensus.notes();
+        assert_eq!(notes.iter().any(|note| note.subject.starts_with("request of")), is_noted);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_producer_waits_until_another_of_its_team_is_idle() {
     let node = team_with(SharedResource::Producers, 1).await;
     let sent =
