@@ -41,7 +41,9 @@ fn finding(group: &str, status: &DeliveryStatus, those: &[TopicPartition]) -> Op
     }
     let (gravity, advice) = advice(status.obstacle);
     // A dead record may hold others up too, but it is given up already.
-    let is_pending = |offset: &i64| status.pending.iter().any(|range| range.contains(offset));
+    let is_pending = |offset: &i64| {
+        *offset >= status.end_offset || status.pending.iter().any(|range| range.contains(offset))
+    };
     let advice = match status.blocking_offset.filter(is_pending) {
         Some(offset) => {
             let command = SuggestedCommand::new("group give-up").operand(group);
@@ -116,6 +118,20 @@ mod tests {
         let facts = Facts { group: "g", events: &[], description: None, lag: None };
         let text = Explanation::of(facts).with_delivery_statuses(&statuses).to_string();
         assert_eq!(text.matches("wait: no right").count(), 1, "{text}");
+    }
+
+    #[test]
+    fn a_job_without_any_outcome_can_be_given_up_but_no_dead_one() {
+        for (end_offset, is_advised) in [(4, true), (5, false)] {
+            let status = DeliveryStatus {
+                explanation: Some("9 records wait for their key".to_owned()),
+                blocking_offset: Some(4),
+                end_offset,
+                ..DeliveryStatus::default()
+            };
+            let found = finding("g", &status, &[TopicPartition::new("jobs", 0)]).unwrap();
+            assert_eq!(found.advice.contains("--offset 4"), is_advised);
+        }
     }
 
     #[test]

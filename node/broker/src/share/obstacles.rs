@@ -95,10 +95,10 @@ impl ShareView<'_> {
                 Obstacle::DeadLetters,
                 format!("no dead letter is stored yet for {dead} of the records"),
             )
-        } else if locked > 0 {
-            (Obstacle::Locked, "members hold all unfinished records".to_owned())
         } else {
-            return None;
+            let (first, _) = self.locks.locked().next()?;
+            let why = format!("members hold all unfinished records, from offset {}", first.start);
+            (Obstacle::Locked, why)
         })
     }
 }

@@ -26,6 +26,16 @@ async fn each_record_counts_once_as_accepted_given_up_or_lost_also_after_a_resta
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_leader_names_the_first_record_that_members_still_hold() {
+    let node = QueueNode::start(&[]).await;
+    node.produce("---").await;
+    node.fetch("a", 9).await;
+    node.acknowledge("a", 0..1, Accept).await.unwrap();
+    let (obstacle, why) = node.shares().explain(GROUP, at(0)).await.unwrap().obstacle.unwrap();
+    assert!(obstacle == Obstacle::Locked && why.ends_with("offset 1"), "{why}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_leader_names_the_record_that_stalls_all_keys_and_an_operator_gives_it_up() {
     let node = QueueNode::start(&["share.order=key"]).await;
     node.produce(&("a".repeat(2_500) + "b")).await;
