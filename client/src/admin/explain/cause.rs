@@ -93,6 +93,8 @@ pub enum Cause {
     NothingDelivered,
     /// A partition's leader has not said whether it delivers records.
     DeliveryUnknown,
+    /// A share group has given jobs up, and has no topic for dead letters.
+    NoDeadLetters,
 }
 
 /// The severity of a finding. The most severe sorts first.
@@ -154,6 +156,7 @@ impl Cause {
             Self::DeadLettersWait => "dead_letters_wait",
             Self::NothingDelivered => "nothing_delivered",
             Self::DeliveryUnknown => "delivery_unknown",
+            Self::NoDeadLetters => "no_dead_letters",
         }
     }
 
@@ -238,6 +241,7 @@ impl Cause {
             | Self::UnreadableTopic
             | Self::PartitionPaused
             | Self::DeadLettersWait
+            | Self::NoDeadLetters
             | Self::LagUnknown => Severity::Warning,
             _ => Severity::Note,
         }

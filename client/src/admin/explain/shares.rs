@@ -34,6 +34,9 @@ pub(super) fn advice(cause: Cause) -> Option<&'static str> {
         Cause::DeliveryUnknown => {
             "a node of 0.4.0 cannot tell; for others, see: waymark cluster health"
         }
+        Cause::NoDeadLetters => {
+            "only a reset brings back a job without a letter; keep letters from now on with: waymark group alter GROUP --set errors.deadletterqueue.topic.name=TOPIC"
+        }
         _ => return None,
     })
 }
@@ -104,6 +107,19 @@ fn waiting_letters(dead: i64, settings: &GroupSettings) -> Option<Finding> {
     Some(Finding { gravity, ..Finding::new(Cause::DeadLettersWait, None, text) })
 }
 
+fn missing_letters(share: &ShareGroupLag, settings: &GroupSettings) -> Option<Finding> {
+    let given_up = share.total_outcomes()?.given_up;
+    if given_up == 0 || settings.dead_letter_topic().is_some() {
+        return None;
+    }
+    let jobs = count(given_up, "job");
+    let text = format!("the group has given up {jobs}, and has no topic for dead letters");
+    let alter = SuggestedCommand::new("group alter").operand(&share.lag.group);
+    let cause = Cause::NoDeadLetters;
+    let advice = cause.advice_with(&alter.option("set", "errors.deadletterqueue.topic.name=TOPIC"));
+    Some(Finding { advice, ..Finding::new(cause, None, text) })
+}
+
 impl Explanation {
     /// Makes this the explanation of a share group. Without the settings, which need a right of
     /// their own, it names neither paused partitions nor dead letters that wait.
@@ -142,6 +158,7 @@ impl Explanation {
         if let Some(settings) = settings {
             self.findings.extend(waiting_letters(lag.total().dead, settings));
             self.findings.extend(paused(lag, settings));
+            self.findings.extend(missing_letters(lag, settings));
         }
         self.findings.sort_by_key(|finding| finding.gravity);
         self
