@@ -79,7 +79,10 @@ impl Allowances {
         let Some(shard) = coordinator() else { return Ok(()) };
         let found = shard.read(|state| {
             let known = state.transactional_id(id)?;
-            let added = known.open().map_or(scope.entries(), |open| {
+            // The client has its answer before its last transaction is complete, and this one
+            // takes that one's place.
+            let ending = known.unfinished().map_or(0, |last| last.scope.entries());
+            let added = known.open().map_or(scope.entries().saturating_sub(ending), |open| {
                 scope.partitions.difference(&open.scope.partitions).count()
                     + scope.groups.difference(&open.scope.groups).count()
             });
