@@ -62,7 +62,7 @@ function statsOf(group) {
     ['Lag in records', lagInRecords(group.sum, group.compacted_topics.length > 0)],
     ['Time to loss', timeToLoss(group.sum)],
   ];
-  if (group.is_share) return [...lag, ...shareStats(group), ['Members', count(group.members)]];
+  if (group.is_share) return [...lag, ...shareStats(group)];
   const assigner = html`${group.client_assigned ? 'A member' : 'The cluster'}${group.assignor && html`<small>${name(group.assignor)}</small>`}`;
   return [
     ...(group.type === 'consumer' ? lag : []),
@@ -95,7 +95,7 @@ export default function GroupPage({ subject }) {
   return html`${head}
     ${isLagHidden && html`<${Banner} tone="note">The group reads topics that you may not describe, so their offsets and lag are unknown.<//>`}
     <${Stats} items=${statsOf(group)} />
-    ${group.is_share && html`<${Stats} items=${outcomeStats(group)} />`}
+    ${group.is_share && html`<${Stats} items=${[...outcomeStats(group), ['Members', count(group.members)]]} />`}
     ${settings.data && html`<${DeadLetters} group=${subject} settings=${settings.data} refusal=${refusal('read')} />`}
     ${(group.type === 'consumer' || group.is_share) && html`<${LagCharts} group=${subject} isShare=${group.is_share} />`}
     <${Tabs} tabs=${tabs} />
