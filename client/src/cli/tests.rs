@@ -195,7 +195,7 @@ fn help_of_every_command_ends_with_the_exit_codes() {
     }
     let mut leaves = 0;
     walk(&mut CommandLine::command(), "", &mut leaves);
-    assert_eq!(leaves, 59);
+    assert_eq!(leaves, 57);
 }
 
 #[test]

@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
+use waymark_node_base::mutants;
 use waymark_node_consensus::{OutcomeLost, Shard};
 use waymark_node_state::share::{
     CountedOutcome, RangeOutcome, Settlement, ShareChange, ShareEntry,
@@ -79,7 +80,9 @@ pub(super) fn enqueue_outcomes(
     epoch: i64,
     outcomes: Vec<CountedOutcome>,
 ) -> PendingSettlement {
-    let change = match core.is_active(Feature::ShareOutcomes) {
+    let is_counted =
+        core.is_active(Feature::ShareOutcomes) && !mutants::planted!("outcomes-uncounted");
+    let change = match is_counted {
         true => ShareChange::Counted(outcomes),
         false => ShareChange::Outcomes(uncounted(outcomes)),
     };

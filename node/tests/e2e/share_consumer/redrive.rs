@@ -81,7 +81,7 @@ async fn a_redrive_skips_foreign_records_and_reports_originals_that_are_gone() {
     send(&client, foreign.map(|(group, partition)| letter(LETTERS, group, partition))).await;
     cluster.run("topic alter letters --set errors.deadletterqueue.group.enable=true");
     // These jobs are letters themselves, so their letters have each header twice.
-    send(&client, vec![letter(TOPIC, "others", "5"); 3]).await;
+    send(&client, vec![letter(TOPIC, "others", "5").value("job"); 3]).await;
     let worker = worker(&client).await;
     reject(&client, &worker, 3).await;
     let first_records = [TOPIC, LETTERS].map(|topic| ((topic, 0), DeleteRecordsBefore::Offset(1)));

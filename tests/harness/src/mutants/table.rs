@@ -313,6 +313,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("drop-ignores-epoch", "G12", Profile::QueueResets, Breaks("G12b"), 1),
     mutant("new-group-inherits-row", "G12", Profile::QueueResets, Breaks("G12f"), 1),
     mutant("locks-unbounded", "G12", Profile::QueueLocks, Breaks("G12g"), 1),
+    mutant("outcomes-uncounted", "G12", Profile::QueueLocks, Breaks("G12h"), 1),
     mutant("offload-unverified", "G1", Profile::BucketOutages, Breaks("S36"), 1),
     mutant("stale-offload", "G1", Profile::BucketOutages, Breaks("S36"), 1),
     mutant("sweep-unfenced", "G1", Profile::BucketOutages, Breaks("S36"), 1),
