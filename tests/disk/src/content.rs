@@ -152,6 +152,8 @@ pub(super) struct Inode {
     pub(super) dirty: Vec<ContentChange>,
     /// Number of changes that syncs removed from `dirty`. Gives each change a stable number.
     pub(super) drained: usize,
+    /// How often a failed `sync_all` has lost changes of this file.
+    pub(super) lost_by_sync_all: usize,
     /// Ranges that were written but never reached the disk.
     pub(super) missing: Missing,
     /// Whether the file was corrupted.

@@ -308,7 +308,9 @@ impl SimDisk {
             state.pass(DiskCall::Sync, path, Stage::Before)?;
             let chosen = state.inodes.iter().filter(|(number, _)| chosen(**number));
             let covered: Vec<_> = chosen
-                .map(|(number, inode)| (*number, inode.drained + inode.dirty.len()))
+                .map(|(number, inode)| {
+                    (*number, inode.drained + inode.dirty.len(), inode.lost_by_sync_all)
+                })
                 .collect();
             let Faults { sync_errors, sync_lies, .. } = state.faults;
             let delay = state.sync_delay(path);
@@ -318,7 +320,9 @@ impl SimDisk {
         self.wait(delay).await;
         let mut state = self.call()?;
         let generation = state.generation;
-        for (number, upto) in covered {
+        let is_sync_all = path.is_empty();
+        let mut was_overtaken = false;
+        for (number, upto, lost_before) in covered {
             let Some(inode) = state.inodes.get_mut(&number) else { continue };
             if lies {
                 continue;
@@ -326,6 +330,9 @@ impl SimDisk {
             // A concurrent sync may have covered some of these changes. Later changes stay dirty.
             let count = upto.saturating_sub(inode.drained);
             inode.drained += count;
+            // Linux reports a write-back error to a file's own sync, even if `syncfs` saw it first.
+            was_overtaken |= !is_sync_all && inode.lost_by_sync_all > lost_before;
+            inode.lost_by_sync_all += usize::from(is_sync_all && fails && count > 0);
             let changes: Vec<ContentChange> = inode.dirty.drain(..count).collect();
             for change in changes {
                 if fails {
@@ -335,7 +342,7 @@ impl SimDisk {
                 }
             }
         }
-        if fails {
+        if fails || was_overtaken {
             return Err(os_error(libc::EIO));
         }
         state.pass(DiskCall::Sync, path, Stage::After)
@@ -481,6 +488,18 @@ mod tests {
         assert!(disk.has_durable("f", 8192) && !disk.has_durable("f", 8193), "its length counts");
         disk.set_faults(faults);
         (disk, file)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_sync_fails_if_a_sync_of_all_files_has_meanwhile_lost_its_writes() {
+        let sync_latency = Duration::from_secs(1)..Duration::from_secs(2);
+        let (disk, file) = prepared(Faults { sync_latency, ..Faults::default() }).await;
+        file.write_at(8, vec![Bytes::from_static(b"lost")]).await.unwrap();
+        let overtake = async {
+            disk.set_faults(Faults { sync_errors: 1.0, ..Faults::default() });
+            disk.sync_all().await.unwrap_err();
+        };
+        futures::join!(file.sync(), overtake).0.unwrap_err();
     }
 
     #[tokio::test(start_paused = true)]
