@@ -131,7 +131,7 @@ export function RecordDialog({ topic, at, refusal }) {
   return html`<${Dialog} title=${html`${name(`${topic}/${partition}`)}, offset ${count(Number(offset))}`} kind="large" onClose=${close}>
     <div class="body record">${!record ? html`<${Pending} error=${error} />` : html`
       <p class="muted">${timestamp(record.timestamp)} · timestamp ${record.timestamp}</p>
-      ${record.letter && html`<${Banner} tone="note">A dead letter of ${groupLink(record.letter.group)} for ${originalLink(record.letter)}: ${fate(record.letter)}.<//>`}
+      ${record.letter && html`<${Banner} tone="note"><p>A dead letter of ${groupLink(record.letter.group)} for ${originalLink(record.letter)}: ${fate(record.letter)}.</p><//>`}
       <${Content} label="Key" part=${record.key} absent=${lacksCopy(record) ? 'not copied' : 'no key'} file="${file}.key" />
       <${Content} label="Value" part=${record.value} absent=${lacksCopy(record) ? 'not copied' : 'tombstone'} file="${file}.value" />
       ${record.header_count > 0 && html`<section>
