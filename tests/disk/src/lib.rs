@@ -408,6 +408,7 @@ impl DiskState {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::time::Duration;
 
     use bytes::Bytes;
     use waymark_node_storage::disk::{Disk, DiskFile, OpenMode};
