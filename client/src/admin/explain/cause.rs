@@ -3,6 +3,7 @@
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::groups::{ExpelCause, GroupEventKind};
+pub use super::severity::Severity;
 
 /// The cause of a change in a group, or of a problem with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,18 +96,6 @@ pub enum Cause {
     DeliveryUnknown,
     /// A share group has given jobs up, and has no topic for dead letters.
     NoDeadLetters,
-}
-
-/// The severity of a finding. The most severe sorts first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
-pub enum Severity {
-    /// Records are lost or not read.
-    Urgent,
-    /// Processing is repeated or slow, and needs attention.
-    Warning,
-    /// For information only.
-    Note,
 }
 
 impl Cause {

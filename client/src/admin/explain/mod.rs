@@ -16,6 +16,7 @@ mod present;
 mod refusals;
 mod rounds;
 mod sentence;
+mod severity;
 mod shares;
 mod text;
 mod transactions;
