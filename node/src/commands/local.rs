@@ -3,22 +3,21 @@
 
 use std::fmt::{Display, Write};
 use std::fs::{self, File, OpenOptions};
+use std::io::PipeWriter;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 use waymark_node::config::{Config, KafkaProtocol};
 
 use super::cert::{self, Authority};
 use super::ports::Ports;
-use super::{CommandFailure, probe};
+use super::{CommandFailure, probe, process};
 
-/// Offset of a secured node's port for passwords from its client port.
-const SASL_PORTS: u16 = 400;
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+const ASK_AGAIN: Duration = Duration::from_millis(20);
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 /// A node that was asked to stop gets this long before it is killed.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
@@ -75,6 +74,25 @@ impl LocalNode {
     pub(super) fn process_id(&self) -> Option<u32> {
         self.child.as_ref().and_then(Child::id)
     }
+
+    pub(super) fn registry_url(&self) -> Option<String> {
+        // Only a secured node has a port for SASL.
+        let scheme = if self.sasl.is_some() { "https" } else { "http" };
+        self.registry.as_ref().map(|address| format!("{scheme}://{address}"))
+    }
+
+    pub(super) fn console_url(&self) -> Option<String> {
+        self.console.as_ref().map(|address| format!("http://{address}/"))
+    }
+
+    /// Returns the last lines of the log, as the end of an error message.
+    fn end_of_log(&self) -> String {
+        let log = fs::read_to_string(&self.log).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().collect();
+        let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
+        let indented: String = last.iter().flat_map(|line| ["\n    ", line]).collect();
+        format!("; the end of {}:{indented}", self.log.display())
+    }
 }
 
 /// The nodes of one cluster. Kills the running nodes on drop.
@@ -82,6 +100,8 @@ impl LocalNode {
 pub(super) struct LocalCluster {
     pub(super) nodes: Vec<LocalNode>,
     program: PathBuf,
+    /// Set if the data is thrown away. Each node keeps this pipe open until it has exited.
+    lifeline: Option<PipeWriter>,
 }
 
 impl LocalCluster {
@@ -90,8 +110,7 @@ impl LocalCluster {
         let failed = |error| CommandFailure::because(folder.display(), error);
         fs::create_dir_all(folder).map_err(failed)?;
         let folder = folder.canonicalize().map_err(failed)?;
-        let program = std::env::current_exe();
-        let program = program.map_err(|error| CommandFailure::because("own program", error))?;
+        let program = process::own_program()?;
         let mut nodes = Vec::new();
         for (id, ports) in (1..).zip(ports) {
             nodes.push(LocalNode {
@@ -102,7 +121,7 @@ impl LocalCluster {
                 kafka: format!("127.0.0.1:{}", ports.kafka),
                 console: ports.console.map(|port| format!("127.0.0.1:{port}")),
                 registry: ports.registry.map(|port| format!("127.0.0.1:{port}")),
-                sasl: None,
+                sasl: ports.sasl.map(|port| format!("127.0.0.1:{port}")),
                 log: folder.join(format!("node-{id}.log")),
                 config: folder.join(format!("node-{id}.toml")),
                 child: None,
@@ -112,7 +131,13 @@ impl LocalCluster {
             let data = folder.join(format!("node-{}", node.id));
             fs::write(&node.config, settings(node, &nodes, &data)).map_err(failed)?;
         }
-        Ok(Self { nodes, program })
+        Ok(Self { nodes, program, lifeline: None })
+    }
+
+    /// Lets the nodes stop without saving anything. The other end of `lifeline` stays open for as
+    /// long as one of them runs.
+    pub(super) fn make_disposable(&mut self, lifeline: PipeWriter) {
+        self.lifeline = Some(lifeline);
     }
 
     /// Changes the text of every node's configuration.
@@ -129,13 +154,8 @@ impl LocalCluster {
 
     /// Gives the nodes certificates from `folder`, enforced ACLs, and a second Kafka listener for
     /// passwords. Returns the folder of the administrator.
-    pub(super) fn secure(&mut self, folder: &Path) -> Result<PathBuf, CommandFailure> {
+    pub(super) fn secure(&self, folder: &Path) -> Result<PathBuf, CommandFailure> {
         let authority = Authority::open_or_create(folder)?;
-        for node in &mut self.nodes {
-            let (host, port) = node.client.rsplit_once(':').unwrap_or_default();
-            let port = port.parse().ok().and_then(|port: u16| port.checked_add(SASL_PORTS));
-            node.sasl = port.map(|port| format!("{host}:{port}"));
-        }
         let advertised =
             self.nodes.iter().filter_map(|it| Some(format!("{} = {:?}", it.id, it.sasl.as_ref()?)));
         let advertised = advertised.collect::<Vec<_>>().join(", ");
@@ -164,13 +184,15 @@ impl LocalCluster {
     }
 
     pub(super) fn start_all(&mut self) -> Result<(), CommandFailure> {
-        self.nodes.iter_mut().try_for_each(|node| start(&self.program, node))
+        self.nodes
+            .iter_mut()
+            .try_for_each(|node| start(&self.program, node, self.lifeline.as_ref()))
     }
 
     pub(super) fn start(&mut self, id: u32) -> Result<(), CommandFailure> {
         let node = self.nodes.iter_mut().find(|node| node.id == id);
         let node = node.ok_or_else(|| CommandFailure(format!("there is no node {id}")))?;
-        start(&self.program, node)
+        start(&self.program, node, self.lifeline.as_ref())
     }
 
     /// Kills a node with SIGKILL, waits for it to exit, and returns its process id.
@@ -216,7 +238,7 @@ impl LocalCluster {
         let deadline = Instant::now() + patience;
         let running = self.nodes.iter().filter(|node| node.child.is_some());
         let mut waiting: Vec<String> = running.map(|node| node.client.clone()).collect();
-        while !waiting.is_empty() {
+        loop {
             if let Some((id, status)) = self.fallen().first() {
                 return Err(self.exit_error(*id, *status));
             }
@@ -233,43 +255,31 @@ impl LocalCluster {
                 left.retain(|address| !excused.contains(address));
             }
             waiting = left;
-            if !waiting.is_empty() && Instant::now() > deadline {
-                let logs = self.nodes.first().map(|node| node.log.display().to_string());
+            let Some(late) = waiting.first() else { return Ok(()) };
+            if Instant::now() > deadline {
+                let late = self.nodes.iter().find(|node| node.client == *late);
                 return Err(CommandFailure(format!(
-                    "{} did not get ready within {} s; the logs beside {} say why",
+                    "{} did not get ready within {} s{}",
                     waiting.join(", "),
                     patience.as_secs(),
-                    logs.unwrap_or_default(),
+                    late.map(LocalNode::end_of_log).unwrap_or_default(),
                 )));
             }
             sleep(ASK_AGAIN).await;
         }
-        Ok(())
     }
 
     /// Builds the error for a node that exited unexpectedly, including the tail of its log.
     pub(super) fn exit_error(&self, id: u32, status: ExitStatus) -> CommandFailure {
-        let mut text = format!("node {id} stopped by itself ({status})");
-        if let Some(node) = self.nodes.iter().find(|node| node.id == id) {
-            let lines = fs::read_to_string(&node.log).unwrap_or_default();
-            let lines: Vec<&str> = lines.lines().collect();
-            // Writing to a String cannot fail.
-            let _ = write!(text, "; the end of {}:", node.log.display());
-            for line in &lines[lines.len().saturating_sub(LAST_LINES)..] {
-                let _ = write!(text, "\n    {line}");
-            }
-        }
-        CommandFailure(text)
+        let log = self.nodes.iter().find(|node| node.id == id).map(LocalNode::end_of_log);
+        CommandFailure(format!("node {id} stopped by itself ({status}){}", log.unwrap_or_default()))
     }
 
-    /// Asks all nodes to stop, waits, and kills those that do not.
+    /// Asks all nodes to stop, waits, and kills those that do not. Kills disposable nodes at once.
     pub(super) async fn stop(&mut self) {
-        for node in &self.nodes {
-            let process = node.process_id().and_then(|id| i32::try_from(id).ok());
-            if let Some(process) = process.and_then(Pid::from_raw) {
-                // The process may have just exited.
-                let _ = kill_process(process, Signal::TERM);
-            }
+        let signal = if self.lifeline.is_some() { Signal::KILL } else { Signal::TERM };
+        for id in self.nodes.iter().filter_map(LocalNode::process_id) {
+            process::send_signal(id, signal);
         }
         let deadline = Instant::now() + STOP_WITHIN;
         for node in &mut self.nodes {
@@ -309,7 +319,11 @@ fn settings(node: &LocalNode, nodes: &[LocalNode], data: &Path) -> String {
     text
 }
 
-fn start(program: &Path, node: &mut LocalNode) -> Result<(), CommandFailure> {
+fn start(
+    program: &Path,
+    node: &mut LocalNode,
+    lifeline: Option<&PipeWriter>,
+) -> Result<(), CommandFailure> {
     let failed = |error| CommandFailure::because(format!("node {}", node.id), error);
     let log: File = OpenOptions::new().create(true).append(true).open(&node.log).map_err(failed)?;
     let mut command = Command::new(program);
@@ -320,6 +334,9 @@ fn start(program: &Path, node: &mut LocalNode) -> Result<(), CommandFailure> {
     // Use a separate process group: Ctrl-C must reach only the parent, which then stops the nodes.
     command.process_group(0).kill_on_drop(true);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
+    if let Some(lifeline) = lifeline {
+        command.arg("--disposable").stdout(lifeline.try_clone().map_err(failed)?);
+    }
     node.child = Some(command.spawn().map_err(failed)?);
     Ok(())
 }

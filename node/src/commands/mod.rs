@@ -140,7 +140,7 @@ pub(crate) fn run() -> ExitCode {
             return node::run(&arguments)
                 .map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS);
         }
-        NodeCommand::Dev(arguments) => dev::run(arguments).map(|()| ExitCode::SUCCESS),
+        NodeCommand::Dev(arguments) => dev::run(&arguments),
         NodeCommand::Demo(arguments) => demo::run(arguments).map(|()| ExitCode::SUCCESS),
         NodeCommand::Console(arguments) => console::run(*arguments, &matches),
         NodeCommand::Recover(arguments) => recover::run(&arguments).map(|()| ExitCode::SUCCESS),

@@ -17,7 +17,9 @@ use waymark_node::storage::tables::SledTables;
 use waymark_proto::tcp::is_temporary;
 use waymark_proto::transport::TcpDial;
 
-use super::{CommandFailure, address, console, defaults, process, run_async, telemetry, usage};
+use super::{
+    CommandFailure, address, console, defaults, dev, process, run_async, telemetry, usage,
+};
 
 /// `EX_CONFIG` of sysexits.h: a supervisor need not start the node again before someone has changed
 /// its configuration or its data directory.
@@ -96,6 +98,9 @@ pub(crate) struct NodeArguments {
     /// Stop when standard input closes, so that this node never outlives its parent process.
     #[arg(long, hide = true)]
     until_stdin_closes: bool,
+    /// Then exit at once, because the data is thrown away.
+    #[arg(long, hide = true, requires = "until_stdin_closes")]
+    disposable: bool,
 }
 
 pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
@@ -116,7 +121,11 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
     let ended: Result<(), NodeFailure> = run_async(config.node.threads, async {
         let asked = process::asked_to_stop()?;
         let orphaned = arguments.until_stdin_closes.then(process::stdin_closed).transpose()?;
-        let orphaned = OptionFuture::from(orphaned);
+        let orphaned = OptionFuture::from(orphaned).shared();
+        if arguments.disposable {
+            // A task of its own, because a node heeds `stop` only once it has started.
+            tokio::spawn(orphaned.clone().map(|_| std::process::exit(0)));
+        }
         let stop = async move {
             tokio::select! {
                 () = asked => {}
@@ -184,6 +193,8 @@ fn read_with_slips(
     let (mut environment, mut unreadable) = (Vec::new(), Vec::new());
     for (name, value) in std::env::vars_os() {
         match (name.into_string(), value.into_string()) {
+            // These would count as misspelt settings, such as `registry.url`.
+            (Ok(name), _) if dev::is_for_applications(&name) => {}
             (Ok(name), Ok(value)) => environment.push((name, value)),
             (Ok(name), Err(_)) if name.starts_with("WAYMARK_") => {
                 unreadable

@@ -1,6 +1,13 @@
-//! Chooses the ports of a cluster on this machine.
+//! Chooses the ports of a cluster on this machine, and keeps them from other clusters.
+//!
+//! A node binds its ports some time after they are chosen, and again after a crash. Two sockets for
+//! each port bridge those gaps, and the system frees both however this process ends.
 
-use std::net::TcpListener;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+
+use socket2::Socket;
+use waymark_proto::tcp;
 
 use super::CommandFailure;
 
@@ -10,10 +17,16 @@ const PEER_PORTS: u16 = 100;
 const METRICS_PORTS: u16 = 200;
 /// Offset of a node's console from its client port.
 const CONSOLE_PORTS: u16 = 300;
+/// Offset of a secured node's port for passwords from its client port.
+const SASL_PORTS: u16 = 400;
 /// The usual port of a schema registry, used for the first node.
 const REGISTRY_PORT: u16 = 8081;
 /// Kafka's default port, used for the first node.
 const KAFKA_PORT: u16 = 9092;
+/// The base port that stands for free ports.
+pub(super) const FREE: u16 = 0;
+/// How many free ports may turn out to be claimed, before the search for one fails.
+const ATTEMPTS: usize = 100;
 
 /// The ports of one node.
 #[derive(Debug, Clone, Copy)]
@@ -24,64 +37,136 @@ pub(super) struct Ports {
     pub(super) kafka: u16,
     pub(super) console: Option<u16>,
     pub(super) registry: Option<u16>,
+    /// The Kafka listener for passwords, which only a secured node has.
+    pub(super) sasl: Option<u16>,
 }
 
-/// Ports for `count` nodes from `base` on, all free now.
-pub(super) fn ports_from(base: u16, count: u16) -> Result<Vec<Ports>, CommandFailure> {
-    let too_high = || CommandFailure(format!("--base-port {base} is too high: ports end at 65535"));
-    let (mut ports, mut held) = (Vec::new(), Vec::new());
-    for node in 0..count {
-        let client = base.checked_add(node).ok_or_else(too_high)?;
-        let peer = client.checked_add(PEER_PORTS).ok_or_else(too_high)?;
-        let metrics = client.checked_add(METRICS_PORTS).ok_or_else(too_high)?;
-        for port in [client, peer, metrics] {
-            TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
-                CommandFailure(format!("port {port}: {error}; choose other ports with --base-port"))
-            })?;
+/// Returns the base port that gives the first node these ports, or else [`FREE`].
+pub(super) fn base_port_of(client: u16, peer: u16, metrics: u16) -> u16 {
+    let offsets = [peer, metrics].map(|port| port.checked_sub(client));
+    if offsets == [Some(PEER_PORTS), Some(METRICS_PORTS)] { client } else { FREE }
+}
+
+/// The ports of a cluster. No other cluster gets one of them until this is dropped.
+#[derive(Debug, Default)]
+pub(super) struct ReservedPorts {
+    pub(super) nodes: Vec<Ports>,
+    /// Clusters claim a TCP port by binding the UDP port of the same number. TCP itself cannot
+    /// decide between them: what keeps another cluster from a port keeps the own node from it too.
+    claims: Vec<UdpSocket>,
+    /// Bound, but never listening. Linux gives such a port to no connection and to nobody who asks
+    /// for any port, and still lets a node listen there.
+    placeholders: Vec<Socket>,
+}
+
+impl ReservedPorts {
+    /// Reserves ports for all listeners of `count` nodes, from `base` on unless that is [`FREE`].
+    pub(super) fn from_base(
+        base: u16,
+        count: u16,
+        is_secured: bool,
+    ) -> Result<Self, CommandFailure> {
+        let mut reserved = Self::default();
+        for node in 0..count {
+            let mut required = |offset: u16| match base {
+                FREE => reserved.any(),
+                _ => reserved.required(base, offset + node),
+            };
+            let (client, peer, metrics) =
+                (required(0)?, required(PEER_PORTS)?, required(METRICS_PORTS)?);
+            let mut preferred =
+                |port: Option<u16>| reserved.preferred(port.filter(|_| base != FREE));
+            let ports = Ports {
+                client,
+                peer,
+                metrics,
+                kafka: preferred(Some(KAFKA_PORT + node))?,
+                console: Some(preferred(client.checked_add(CONSOLE_PORTS))?),
+                registry: Some(preferred(Some(REGISTRY_PORT + node))?),
+                sasl: is_secured.then(|| preferred(client.checked_add(SASL_PORTS))).transpose()?,
+            };
+            reserved.nodes.push(ports);
         }
-        let kafka = port_or_any(KAFKA_PORT + node, &mut held)?;
-        let console = Some(port_or_any(client.checked_add(CONSOLE_PORTS).unwrap_or(0), &mut held)?);
-        let registry = Some(port_or_any(REGISTRY_PORT + node, &mut held)?);
-        ports.push(Ports { client, peer, metrics, kafka, console, registry });
+        Ok(reserved)
     }
-    Ok(ports)
+
+    /// Reserves free ports for `count` nodes without a console and a registry.
+    pub(super) fn for_bare_nodes(count: u16) -> Result<Self, CommandFailure> {
+        let mut reserved = Self::from_base(FREE, count, false)?;
+        for ports in &mut reserved.nodes {
+            (ports.console, ports.registry) = (None, None);
+        }
+        Ok(reserved)
+    }
+
+    /// Reserves a port on which the user counts.
+    fn required(&mut self, base: u16, offset: u16) -> Result<u16, CommandFailure> {
+        let port = base.checked_add(offset).ok_or_else(|| {
+            CommandFailure(format!("--base-port {base} is too high: ports end at 65535"))
+        })?;
+        self.hold_if_unused(port).map_err(|error| {
+            CommandFailure(format!(
+                "port {port}: {error}; choose other ports with --base-port, or free ones with \
+                 --base-port 0"
+            ))
+        })?;
+        // A program that really uses the UDP port is no reason to refuse the TCP port.
+        self.claims.extend(claim(port).ok());
+        Ok(port)
+    }
+
+    /// Reserves a port, or any free one if that is taken.
+    fn preferred(&mut self, port: Option<u16>) -> Result<u16, CommandFailure> {
+        if let Some(port) = port
+            && let Ok(claim) = claim(port)
+            && self.hold_if_unused(port).is_ok()
+        {
+            self.claims.push(claim);
+            return Ok(port);
+        }
+        self.any()
+    }
+
+    /// Reserves a port that the system says is free.
+    fn any(&mut self) -> Result<u16, CommandFailure> {
+        let refused = |error| CommandFailure::because("no free port", error);
+        let mut last_error = io::ErrorKind::AddrInUse.into();
+        for _ in 0..ATTEMPTS {
+            let placeholder = tcp::bind(loopback(0)).map_err(refused)?;
+            let address = placeholder.local_addr().map_err(refused)?.as_socket();
+            let port = address.map_or(0, |address| address.port());
+            match claim(port) {
+                Ok(claim) => {
+                    self.claims.push(claim);
+                    self.hold(placeholder);
+                    return Ok(port);
+                }
+                Err(error) => last_error = error,
+            }
+        }
+        Err(refused(last_error))
+    }
+
+    fn hold_if_unused(&mut self, port: u16) -> io::Result<()> {
+        drop(TcpListener::bind(loopback(port))?);
+        self.hold(tcp::bind(loopback(port))?);
+        Ok(())
+    }
+
+    fn hold(&mut self, placeholder: Socket) {
+        // On other systems it would keep the node from its port.
+        if cfg!(target_os = "linux") {
+            self.placeholders.push(placeholder);
+        }
+    }
 }
 
-/// Returns a port, or any free one if that is taken. Keeps the listener in `held`, so that the next
-/// node cannot get the same port.
-fn port_or_any(port: u16, held: &mut Vec<TcpListener>) -> Result<u16, CommandFailure> {
-    let refused = |error| CommandFailure::because("no free port", error);
-    let listener = TcpListener::bind(("127.0.0.1", port))
-        .or_else(|_| TcpListener::bind(("127.0.0.1", 0)))
-        .map_err(refused)?;
-    let port = listener.local_addr().map_err(refused)?.port();
-    held.push(listener);
-    Ok(port)
+fn claim(port: u16) -> io::Result<UdpSocket> {
+    UdpSocket::bind(loopback(port))
 }
 
-/// Ports for `count` nodes that the system says are free.
-pub(super) fn free_ports(count: u16) -> Result<Vec<Ports>, CommandFailure> {
-    let refused = |error| CommandFailure::because("no free port", error);
-    // Keep all listeners open until the last port is chosen, so that no port is chosen twice.
-    let mut held = Vec::new();
-    let mut ports = Vec::new();
-    for _ in 0..count {
-        let mut next = || {
-            let listener = TcpListener::bind(("127.0.0.1", 0)).map_err(refused)?;
-            let port = listener.local_addr().map_err(refused)?.port();
-            held.push(listener);
-            Ok::<u16, CommandFailure>(port)
-        };
-        ports.push(Ports {
-            client: next()?,
-            peer: next()?,
-            metrics: next()?,
-            kafka: next()?,
-            console: None,
-            registry: None,
-        });
-    }
-    Ok(ports)
+fn loopback(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
 }
 
 #[cfg(test)]
@@ -89,14 +174,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_takes_its_kafka_port_counted_from_9092_or_a_free_one_if_that_is_taken() {
-        let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
-        // A development cluster on this machine may take the ports of the first nodes at any time.
-        let free = (50..150).find_map(|node| Some((node, bind(9092 + node).ok()?)));
-        let (node, taken) = free.unwrap();
-        let fallback = port_or_any(KAFKA_PORT + node, &mut Vec::new()).unwrap();
-        assert!(![0, 9092 + node].contains(&fallback), "{fallback}");
-        drop(taken);
-        assert_eq!(port_or_any(KAFKA_PORT + node, &mut Vec::new()).unwrap(), 9092 + node);
+    fn a_preferred_port_goes_to_one_cluster_even_before_its_node_listens() {
+        let (mut first, mut second) = (ReservedPorts::default(), ReservedPorts::default());
+        let port = first.any().unwrap();
+        assert!(![0, port].contains(&second.preferred(Some(port)).unwrap()));
+        first.claims.clear();
+        assert_eq!(second.preferred(Some(port)).unwrap(), port);
+    }
+
+    #[test]
+    fn a_port_at_which_a_program_listens_is_replaced_if_preferred_and_refused_if_required() {
+        let listener = TcpListener::bind(loopback(0)).unwrap();
+        let taken = listener.local_addr().unwrap().port();
+        let mut reserved = ReservedPorts::default();
+        assert!(![0, taken].contains(&reserved.preferred(Some(taken)).unwrap()));
+        let why = reserved.required(taken, 0).unwrap_err().to_string();
+        assert!(why.starts_with(&format!("port {taken}: ")) && why.contains("--base-port 0"));
+    }
+
+    #[test]
+    fn a_node_can_listen_at_a_reserved_port() {
+        let reserved = ReservedPorts::from_base(FREE, 1, false).unwrap();
+        tcp::bind(loopback(reserved.nodes[0].kafka)).unwrap().listen(1).unwrap();
+    }
+
+    #[test]
+    fn only_ports_at_the_usual_offsets_have_a_base() {
+        assert_eq!(base_port_of(7001, 7101, 7201), 7001);
+        assert_eq!(base_port_of(40_001, 40_101, 33_333), FREE);
     }
 }

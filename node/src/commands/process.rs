@@ -1,19 +1,24 @@
-//! Signal handling, detection of parent exit through standard input, and the open file limit.
+//! What a command needs of processes: signals, its own program, detection of parent exit through
+//! standard input, and the open file limit.
 
 use std::os::fd::AsFd;
+use std::path::PathBuf;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 use waymark_client::cli::Signals;
 
 use super::CommandFailure;
 
+pub(super) fn listen_for_signals() -> Result<Signals, CommandFailure> {
+    Signals::listen_as_server().map_err(|error| CommandFailure::because("signals", error))
+}
+
 /// Resolves on the first shutdown signal. Another signal after that exits the process immediately,
 /// with the signal's conventional exit code.
 pub(super) fn asked_to_stop() -> Result<impl Future<Output = ()>, CommandFailure> {
-    let mut signals =
-        Signals::listen_as_server().map_err(|error| CommandFailure::because("signals", error))?;
+    let mut signals = listen_for_signals()?;
     Ok(async move {
         signals.first().await;
         tokio::spawn(async move {
@@ -22,6 +27,21 @@ pub(super) fn asked_to_stop() -> Result<impl Future<Output = ()>, CommandFailure
             std::process::exit(exit as i32);
         });
     })
+}
+
+pub(super) fn own_program() -> Result<PathBuf, CommandFailure> {
+    std::env::current_exe().map_err(|error| CommandFailure::because("own program", error))
+}
+
+pub(super) fn pid(id: u32) -> Option<Pid> {
+    Pid::from_raw(i32::try_from(id).ok()?)
+}
+
+pub(super) fn send_signal(id: u32, signal: Signal) {
+    if let Some(process) = pid(id) {
+        // The process may have just exited.
+        let _ = kill_process(process, signal);
+    }
 }
 
 /// Resolves when the pipe on standard input closes, which means that the parent has exited.

@@ -11,9 +11,9 @@ use waymark_proto::tls::read_certificates;
 
 use crate::commands::CommandFailure;
 
-pub(super) const CA: &str = "ca.crt";
-pub(super) const CERTIFICATE: &str = "tls.crt";
-pub(super) const KEY: &str = "tls.key";
+pub(in crate::commands) const CA: &str = "ca.crt";
+pub(in crate::commands) const CERTIFICATE: &str = "tls.crt";
+pub(in crate::commands) const KEY: &str = "tls.key";
 
 /// Who may read a new file.
 #[derive(Debug, Clone, Copy)]

@@ -18,7 +18,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 
 pub(super) use self::authority::Authority;
 use self::authority::Issued;
-use self::files::CERTIFICATE;
+pub(super) use self::files::{CA, CERTIFICATE, KEY};
 pub(super) use self::settings::{ADMIN, JAVA, LIBRDKAFKA, PROFILE, find_copied_folder, secured};
 use self::show::Described;
 use super::CommandFailure;

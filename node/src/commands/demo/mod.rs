@@ -22,7 +22,7 @@ mod tally;
 use std::path::{Path, PathBuf};
 
 use super::local::LocalCluster;
-use super::ports::free_ports;
+use super::ports::ReservedPorts;
 use super::{CommandFailure, process, run_async};
 use input::DemoRecords;
 use screen::Screen;
@@ -68,7 +68,8 @@ async fn demonstrate(arguments: DemoArguments) -> Result<(), CommandFailure> {
         None => DemoRecords::counted(arguments.records),
     };
     let folder = std::env::temp_dir().join(format!("waymark-demo-{}", std::process::id()));
-    let mut cluster = LocalCluster::prepare(&folder, &free_ports(NODES)?)?;
+    let ports = ReservedPorts::for_bare_nodes(NODES)?;
+    let mut cluster = LocalCluster::prepare(&folder, &ports.nodes)?;
     let asked_to_stop = process::asked_to_stop()?;
     let reported = tokio::select! {
         reported = story::run(&screen, &mut cluster, &folder, &input) => reported,

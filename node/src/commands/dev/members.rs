@@ -10,7 +10,7 @@ use super::POLL_INTERVAL;
 use crate::commands::CommandFailure;
 use crate::commands::local::LocalCluster;
 
-const READY_WITHIN: Duration = Duration::from_secs(60);
+pub(super) const READY_WITHIN: Duration = Duration::from_secs(60);
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 /// Connects with the certificate in the folder `admin`, if the cluster is secured.

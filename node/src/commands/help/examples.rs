@@ -14,6 +14,7 @@ pub(super) const ALL: &[&str] = &[
     "waymark dev",
     "waymark dev --secure --data secured",
     "waymark dev --bucket bucket",
+    "waymark dev --temporary -- pytest",
     "waymark demo",
     "waymark console --bootstrap waymark-1:7001 --read-only",
     "waymark login --profile company.properties",

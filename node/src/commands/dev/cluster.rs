@@ -1,0 +1,56 @@
+//! Configures and starts a development cluster, be it kept or temporary.
+
+use std::path::{Path, PathBuf};
+
+use super::temporary::TemporaryFolder;
+use super::{bucket, members, readiness};
+use crate::commands::CommandFailure;
+use crate::commands::local::LocalCluster;
+use crate::commands::ports::Ports;
+
+/// The folder of a secured cluster's certificates, within that of its data.
+pub(super) const CERTIFICATES: &str = "certs";
+
+#[derive(Debug)]
+pub(super) struct DevCluster {
+    pub(super) local: LocalCluster,
+    pub(super) data: PathBuf,
+    /// The folder of the administrator's certificate and settings, if the cluster is secured.
+    pub(super) admin: Option<PathBuf>,
+    pub(super) bucket: Option<PathBuf>,
+    is_temporary: bool,
+}
+
+impl DevCluster {
+    /// Writes all configurations and certificates; nothing runs yet.
+    pub(super) fn prepare(
+        data: &Path,
+        ports: &[Ports],
+        is_secured: bool,
+        bucket: Option<PathBuf>,
+    ) -> Result<Self, CommandFailure> {
+        let local = LocalCluster::prepare(data, ports)?;
+        bucket.as_deref().map(|folder| bucket::configure(&local, folder)).transpose()?;
+        let admin = is_secured.then(|| local.secure(&data.join(CERTIFICATES))).transpose()?;
+        Ok(Self { local, data: data.to_owned(), admin, bucket, is_temporary: false })
+    }
+
+    pub(super) fn make_temporary(
+        &mut self,
+        folder: &TemporaryFolder,
+    ) -> Result<(), CommandFailure> {
+        self.local.make_disposable(folder.lifeline()?);
+        self.is_temporary = true;
+        Ok(())
+    }
+
+    /// Starts the nodes, and returns when the cluster can be handed to its user.
+    pub(super) async fn start(&mut self) -> Result<(), CommandFailure> {
+        members::start(&mut self.local, self.admin.as_deref()).await?;
+        // Kept data may have a problem that its user starts the cluster to repair.
+        if self.is_temporary {
+            readiness::wait(self).await?;
+        }
+        Ok(())
+    }
+}
