@@ -15,6 +15,7 @@ macro_rules! skipped {
 
 mod admin;
 mod allowances;
+mod application_tests;
 mod audit_topic;
 mod backup;
 mod backup_damage;

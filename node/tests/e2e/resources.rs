@@ -74,8 +74,8 @@ fn free_permit() -> Permit {
     }
 }
 
-/// Serializes development clusters. They all prefer Kafka's ports, so one could take the port of a
-/// node that another is about to start.
+/// Serializes development clusters. They all prefer Kafka's ports, which an earlier release does
+/// not reserve before its nodes start.
 pub(crate) fn only_development_cluster() -> Turn {
     static KAFKA_PORTS: Mutex<()> = Mutex::new(());
     Turn(Rc::new(Permit::new(KAFKA_PORTS.lock())))
