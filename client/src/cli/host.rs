@@ -13,7 +13,9 @@ use waymark_proto::transport::{Dial, TcpDial};
 
 use super::call::{global_options, with_options};
 use super::output::{rendered, table};
-use super::{Exit, Failure, GlobalOptions, OutputFormat, profile, run_to_end};
+use super::{
+    Exit, Failure, GlobalOptions, OutputFormat, profile, run_to_end, size_arg, topic_setting,
+};
 use crate::admin::words::span;
 use crate::client::Client;
 use crate::config::{dial_for_any_protocol, read_tls, security_among};
@@ -119,6 +121,22 @@ impl HostCommand {
     #[must_use]
     pub fn span(ms: i64) -> String {
         span(ms)
+    }
+
+    /// Converts the value of a topic's or a group's setting, such as `1h`, to the key's own unit.
+    ///
+    /// # Errors
+    /// If the unit is unclear.
+    pub fn setting_value(key: &str, value: &str) -> Result<String, String> {
+        topic_setting::parse(&format!("{key}={value}")).map(|(_, value)| value)
+    }
+
+    /// Reads a size, such as `10GiB`.
+    ///
+    /// # Errors
+    /// If it is no whole number, or has another unit.
+    pub fn bytes(text: &str) -> Result<i64, String> {
+        size_arg::bytes(text)
     }
 
     /// Creates a failure with an exit code.
