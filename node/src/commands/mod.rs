@@ -33,6 +33,7 @@ mod address;
 mod backup;
 mod cert;
 mod console;
+mod contents;
 mod defaults;
 mod demo;
 mod dev;
@@ -87,6 +88,8 @@ enum NodeCommand {
     /// Register, list and check the schemas of records, and import those of another registry
     #[command(subcommand)]
     Schema(Box<schema::SchemaCommand>),
+    Export(contents::ExportArguments),
+    Apply(contents::ApplyArguments),
     #[command(flatten)]
     Client(Box<cli::Call>),
     #[command(flatten)]
@@ -114,6 +117,7 @@ fn grammar() -> clap::Command {
         backup::added_to,
         cert::revoke::added_to,
         console::added_to,
+        contents::added_to,
         mirror::added_to,
         schema::added_to,
     ];
@@ -153,6 +157,8 @@ pub(crate) fn run() -> ExitCode {
         }
         NodeCommand::Mirror(command) => return mirror::run(&command, &matches),
         NodeCommand::Schema(command) => return schema::run(&command, &matches),
+        NodeCommand::Export(arguments) => return contents::run_export(&arguments, &matches),
+        NodeCommand::Apply(arguments) => return contents::run_apply(&arguments, &matches),
         NodeCommand::Transaction(call) => return cli::run_transaction(*call),
         NodeCommand::Login(call) => return cli::run_login(*call),
         NodeCommand::Access(call) => return cli::run_access(*call),
