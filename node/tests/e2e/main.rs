@@ -27,6 +27,7 @@ mod commands;
 mod compacted_topic;
 mod configuration;
 mod console;
+mod contents;
 mod delivery_log;
 mod earlier_buckets;
 mod earlier_releases;
