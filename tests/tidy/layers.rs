@@ -5,8 +5,9 @@
 use crate::source::{Finding, RustFile, TextFile, is_ident};
 
 /// The crates under `node/`, from the edge to the core. A crate may use only those of later rows.
-const LAYERS: [&[&str]; 8] = [
+const LAYERS: [&[&str]; 9] = [
     &["server"],
+    &["apps"],
     &["grpc", "kafka", "registry"],
     &["budget"],
     &["broker"],

@@ -9,8 +9,26 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 use crate::source::RustFile;
 
-/// Each row: a request message, a file in `node/grpc/src`, and the fields that the file reads.
+/// Each row: a request message, a file in `node/grpc/src` or, after `apps:`, in `node/apps/src`,
+/// and the fields that the file reads.
 const HEEDED: &[(&str, &str, &str)] = &[
+    ("TicketRequest", "apps:http/requests.rs", "topic writer aborted_ticket"),
+    ("PublishRequest", "apps:writing/publish.rs", "topic ticket retry records"),
+    ("TransactRequest", "apps:writing/transact.rs", "ticket records consumed"),
+    ("TopicRecord", "apps:writing/transact.rs", "topic record"),
+    (
+        "SubscribeRequest",
+        "apps:subscription/stream.rs",
+        "group topics window from_latest atomic acks",
+    ),
+    ("WorkRequest", "apps:queue/work.rs", "group topics window outcomes"),
+    ("TakeRequest", "apps:queue/take.rs", "group topic max_records wait_ms"),
+    ("Outcomes", "apps:queue/settling.rs", "accept release reject renew"),
+    (
+        "ReadTopicRequest",
+        "apps:reading/topic_reader.rs",
+        "topic cursor from_latest max_records wait_ms",
+    ),
     ("SetPasswordRequest", "access.rs", "name password must_exist"),
     ("DeleteUserRequest", "access.rs", "name"),
     ("AlterAclsRequest", "access.rs", "add remove"),
@@ -232,7 +250,10 @@ pub(crate) fn check(files: &[RustFile]) -> Vec<String> {
     });
     let mut findings = Vec::new();
     for (message, file, field) in listed.clone() {
-        let path = format!("node/grpc/src/{file}");
+        let path = match file.strip_prefix("apps:") {
+            Some(file) => format!("node/apps/src/{file}"),
+            None => format!("node/grpc/src/{file}"),
+        };
         let source = files.iter().find(|source| source.path() == path);
         if !source.is_some_and(|source| is_read(source, field)) {
             findings.push(format!("{message}.{field} is not read in {path}"));

@@ -14,7 +14,7 @@ use waymark_node_state::{PartitionView, Receipt, SequenceRule};
 use waymark_node_storage::bundles::DownloadId;
 use waymark_node_storage::pieces::Pieces;
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::{NodeId, TopicPartition};
+use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
 
 /// One batch to append.
 #[derive(Debug, Clone)]
@@ -208,6 +208,14 @@ pub trait RecordLogs: Send + Sync + Debug + 'static {
     /// As for [`Self::append`].
     fn append_for(&self, batch: Append, _principal: &str) -> Result<Appending, Failure> {
         self.append(batch)
+    }
+
+    /// Checks a batch's records as its leader would, at any node, and stores nothing.
+    ///
+    /// # Errors
+    /// When the topic's settings or schemas refuse a record.
+    fn check_batch(&self, _topic: TopicId, _batch: &Bytes) -> Result<(), Failure> {
+        Ok(())
     }
 
     /// Waits, after an append was refused for overload, until a batch of this size would fit. It

@@ -12,10 +12,10 @@ use waymark_node_state::access::ANONYMOUS;
 use waymark_node_state::batch::{BatchHeader, stamp};
 use waymark_node_state::command::ProduceItem;
 use waymark_node_state::producer::Producer;
-use waymark_node_state::{Feature, Receipt, SequenceRule, ShardState};
+use waymark_node_state::{Catalog, Feature, Receipt, SequenceRule, ShardState};
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::{ShardId, TopicPartition};
+use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
 
 use super::batch_rules::BatchRules;
 use super::batcher::{AppendOutcome, QueueSlot, QueuedBatch, expired};
@@ -297,6 +297,13 @@ impl RecordLogs for Broker {
 
     fn append_for(&self, batch: Append, principal: &str) -> Result<Appending, Failure> {
         self.append_as(batch, Writer::Client(principal))
+    }
+
+    fn check_batch(&self, topic: TopicId, batch: &Bytes) -> Result<(), Failure> {
+        let header = batch_validation::check(batch, false)?;
+        let rules = |catalog: &Catalog| Some(BatchRules::of(&catalog.topic(topic)?.settings()));
+        let rules = self.core.catalog(rules)?.ok_or_else(not_open)?;
+        self.core.checked_records(topic, batch.clone(), &header, rules).map(drop)
     }
 
     async fn until_room(&self, bytes: usize) {

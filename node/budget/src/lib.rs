@@ -7,7 +7,7 @@
 //! | `connections` | the limit on connections, and which one makes room for a new one |
 //! | `shares` | the limits for one address and for one principal |
 //! | `login` | the handshake, and the cost of a connection that has yet to authenticate |
-//! | `http_login` | the credential of an HTTP request |
+//! | `http_login`, `http_connection` | the credential of an HTTP request; its connection and its body |
 //! | `account` | what one connection holds, and its socket |
 //! | `lanes` | the pools of memory, their sizes and their queues |
 //! | `lease` | the memory of one request or response |
@@ -16,6 +16,7 @@
 
 mod account;
 mod connections;
+mod http_connection;
 mod http_login;
 mod lanes;
 mod lease;
@@ -32,6 +33,9 @@ use waymark_proto::transport::BoxedIo;
 
 pub use self::account::{Account, Transfer};
 pub use self::connections::{Connections, Socket};
+pub use self::http_connection::{
+    HttpBody, HttpConnection, HttpParts, HttpRoutes, UnreadBody, count_request,
+};
 pub use self::http_login::login_over_tls;
 use self::lanes::Lanes;
 pub use self::lanes::{MEDIUM, Pool, SHORT};

@@ -117,8 +117,13 @@ impl Config {
         }
         let port = |address: &str| address.rsplit_once(':')?.1.parse::<u16>().ok();
         let kafka = self.all_kafka_listeners();
-        let own =
-            [&self.listen.client, &self.listen.peer, &self.metrics.address, &self.registry.address];
+        let own = [
+            &self.listen.client,
+            &self.listen.peer,
+            &self.metrics.address,
+            &self.registry.address,
+            &self.apps.http_address,
+        ];
         let listed = self.nodes.iter().flat_map(|it| [&it.client, &it.peer, &it.kafka]);
         let mut used = own
             .into_iter()

@@ -14,6 +14,7 @@
 //! | `page` | the commented file of all defaults, `deploy/node.toml` |
 
 mod advertised;
+mod apps;
 mod bucket;
 mod console;
 mod environment;
@@ -34,6 +35,7 @@ mod value;
 use std::collections::BTreeSet;
 
 pub use advertised::{DerivedAddress, reached_from_here};
+pub use apps::AppsSection;
 pub use bucket::{BucketLocation, BucketSection, Cloud, endpoint_flaw};
 pub use console::{AutoSwitch, ConsoleSection};
 use kafka_listeners::{KAFKA_LISTENERS, read_listeners};
@@ -158,6 +160,8 @@ pub struct Config {
     pub transaction: TransactionSection,
     /// `[registry]`.
     pub registry: RegistrySection,
+    /// `[apps]`.
+    pub apps: AppsSection,
     /// `[metrics]`.
     pub metrics: MetricsSection,
     /// `[console]`.
@@ -185,6 +189,7 @@ macro_rules! each_section {
         $do!(proxy: ProxySection);
         $do!(transaction: TransactionSection);
         $do!(registry: RegistrySection);
+        $do!(apps: AppsSection);
         $do!(metrics: MetricsSection);
         $do!(console: ConsoleSection);
         $do!(log: LogSection);

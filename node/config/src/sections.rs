@@ -285,7 +285,8 @@ section! {
         /// sends small entries one at a time, unless even its fastest commits take 4 ms or more.
         entries_in_flight: u32 = 8, between(1, 1024);
         /// Automatic creation of an unknown topic that a Kafka client asks for, if the client
-        /// allows it. A misspelt name creates a topic too.
+        /// allows it, or that an application publishes or subscribes to. A misspelt name creates a
+        /// topic too.
         auto_create_topics: bool = false, either();
         /// Groups whose Kafka members compute the assignment even if the cluster has an assignor of
         /// the same name: names with commas between them, where * at the end stands for any rest.

@@ -213,6 +213,8 @@ impl Config {
         let registry = self.registry.listens_at().map(str::to_owned);
         let of_clients = tls.in_effect(tls.client);
         listeners.extend(registry.map(|at| ("registry.address".to_owned(), at, of_clients)));
+        let http = self.apps.listens_at().map(str::to_owned);
+        listeners.extend(http.map(|at| ("apps.http_address".to_owned(), at, of_clients)));
         let has_clients = listeners.iter().any(|(_, address, _)| !is_loopback(address));
         listeners.push((
             "listen.peer".to_owned(),

@@ -12,7 +12,9 @@ use super::refusal::refuse;
 use super::status::{CODE, whole_call};
 
 /// The node that a client expects.
-const NODE_ID: &str = "waymark-node-id";
+pub(super) const NODE_ID: &str = "waymark-node-id";
+/// Asks whichever node a call reaches to relay it to the node that the client expects.
+pub(super) const RELAY: &str = "waymark-relay";
 /// The node that a forwarding node expects. Older programs forward a client's header unchanged.
 pub(super) const HOP_TO: &str = "waymark-hop-to";
 
@@ -32,15 +34,27 @@ pub(super) fn refusal(
     Some(response)
 }
 
+/// Returns the other node to which a client asks this one to relay its call.
+pub(super) fn relay_target(headers: &HeaderMap, method: Method, node: NodeId) -> Option<NodeId> {
+    let asks = method.is_relayed && headers.contains_key(RELAY) && !headers.contains_key(HOP);
+    asks.then(|| other_node(headers, method, node)).flatten()
+}
+
 fn of_node(headers: &HeaderMap, method: Method, node: NodeId) -> Option<Failure> {
+    let meant = other_node(headers, method, node)?;
+    relay_target(headers, method, node)
+        .is_none()
+        .then(|| refuse(FailureCode::NotLeader, format!("this is node {node}, not node {meant}")))
+}
+
+/// Returns the node that a call is meant for, unless it is this one.
+fn other_node(headers: &HeaderMap, method: Method, node: NodeId) -> Option<NodeId> {
     let meant = match headers.contains_key(HOP) {
         true => headers.get(HOP_TO),
         // A call that any node serves also works through a load balancer.
         false => headers.get(NODE_ID).filter(|_| !method.any_node),
     };
-    let meant = NodeId(meant?.to_str().ok()?.parse().ok()?);
-    (meant != node)
-        .then(|| refuse(FailureCode::NotLeader, format!("this is node {node}, not node {meant}")))
+    Some(NodeId(meant?.to_str().ok()?.parse().ok()?)).filter(|meant| *meant != node)
 }
 
 /// Returns whether a response is such a refusal. Older programs compare only the cluster.

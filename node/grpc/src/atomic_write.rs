@@ -96,6 +96,7 @@ impl Api {
             producer: TransactionalProducer { id: writer.into(), identity },
             batches: batches.into_iter().map(batch).collect::<Result<_, Failure>>()?,
             offsets: self.offsets_of(call, &offsets).await?,
+            fingerprint: call.fingerprint,
         })
     }
 

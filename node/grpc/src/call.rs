@@ -1,6 +1,7 @@
 //! Parses the metadata of one call: its id, its deadline, whether another node forwarded it, and
 //! the required features. Owns the names of the metadata keys. Never inspects a message.
 
+use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::ClusterId;
 
 use super::features;
-use super::refusal::{UNFORMED, refuse};
+use super::refusal::{UNFORMED, invalid, refuse};
 
 /// Identifies a call in the logs of every node it passes. Generated here if the caller sends none.
 pub(super) const REQUEST_ID: &str = "waymark-request-id";
@@ -27,6 +28,10 @@ pub(super) const HOP: &str = "waymark-hop";
 pub(super) const FOR_KAFKA: &str = "waymark-for-kafka";
 /// The name that a client gives itself.
 pub(super) const CLIENT_ID: &str = "waymark-client-id";
+/// Stands for the content of an atomic write, by which a retry is known.
+pub(super) const FINGERPRINT: &str = "waymark-fingerprint";
+/// The leader epoch in which the locks that a call settles were taken.
+pub(super) const LOCK_EPOCH: &str = "waymark-lock-epoch";
 /// gRPC's own deadline.
 pub(super) const GRPC_TIMEOUT: &str = "grpc-timeout";
 
@@ -50,6 +55,8 @@ pub(super) struct CallContext {
     pub(super) caller: Caller,
     /// Features that the caller requires, as written; all are active.
     pub(super) require: Option<HeaderValue>,
+    pub(super) fingerprint: Option<u32>,
+    pub(super) lock_epoch: Option<i32>,
     /// The connection whose memory the call uses.
     pub(super) account: Arc<Account>,
     /// The address of the node to forward the whole call to, set once by a handler. `None` if the
@@ -73,7 +80,10 @@ impl CallContext {
         check_required(headers)?;
         let relay = headers.get(HOP).is_none().then(Arc::default);
         let require = headers.get(REQUIRE).cloned();
-        Ok(Self { id, deadline: deadline(headers), caller, require, account, relay })
+        let fingerprint = number(headers, FINGERPRINT)?;
+        let lock_epoch = number(headers, LOCK_EPOCH)?;
+        let deadline = deadline(headers);
+        Ok(Self { id, deadline, caller, require, fingerprint, lock_epoch, account, relay })
     }
 
     /// Returns the context of a request. A request that bypassed the middleware, as in a test, gets
@@ -84,6 +94,8 @@ impl CallContext {
             deadline: Instant::now() + DEFAULT_TIMEOUT,
             caller: Caller::default(),
             require: None,
+            fingerprint: None,
+            lock_epoch: None,
             account: Account::detached(),
             relay: None,
         })
@@ -171,6 +183,12 @@ fn check_required(headers: &HeaderMap) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+fn number<N: FromStr>(headers: &HeaderMap, name: &str) -> Result<Option<N>, Failure> {
+    let parse = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
+    let parsed = |value| parse(value).ok_or_else(|| invalid(name, "a decimal number of 32 bits"));
+    headers.get(name).map(parsed).transpose()
 }
 
 fn deadline(headers: &HeaderMap) -> Instant {

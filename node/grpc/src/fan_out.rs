@@ -16,7 +16,7 @@ use waymark_proto::v1;
 
 use super::Api;
 use super::authentication::vouch;
-use super::call::{CallContext, REQUEST_ID, REQUIRE};
+use super::call::{CallContext, LOCK_EPOCH, REQUEST_ID, REQUIRE};
 use super::convert::cluster::node_number;
 use super::forwarding::silenced;
 use super::node_channels::NodeChannel;
@@ -188,8 +188,11 @@ fn unanswered<A: ItemAnswer>(
 fn request<Q>(call: &CallContext, part: Q) -> Request<Q> {
     let mut headers = HeaderMap::new();
     vouch(&call.caller, &mut headers);
-    let pairs =
-        [(REQUEST_ID, HeaderValue::from_str(&call.id).ok()), (REQUIRE, call.require.clone())];
+    let pairs = [
+        (REQUEST_ID, HeaderValue::from_str(&call.id).ok()),
+        (REQUIRE, call.require.clone()),
+        (LOCK_EPOCH, call.lock_epoch.map(HeaderValue::from)),
+    ];
     for (name, value) in pairs {
         headers.extend(value.map(|value| (HeaderName::from_static(name), value)));
     }

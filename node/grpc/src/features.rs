@@ -1,17 +1,24 @@
 //! The features that a caller may require by name, one for each field whose loss would weaken a
-//! guarantee. Owns the list. All of them are in the first release, so all are active on every node;
-//! a later feature is activated by a cluster-wide decision.
+//! guarantee. Owns the list. They change no entry, so each is active on every node that knows it,
+//! and an older node refuses the call.
+
+/// The header `waymark-lock-epoch`.
+pub(super) const LOCK_EPOCH: &str = "lock-epoch";
+/// The header `waymark-fingerprint`.
+pub(super) const WRITE_FINGERPRINT: &str = "write-fingerprint";
 
 /// Names, sorted.
-pub(super) const ACTIVE: [&str; 8] = [
+pub(super) const ACTIVE: [&str; 10] = [
     "commit-seq",
     "conditional-append",
     "conditional-commit",
     "fencing-epoch",
     "idempotent-produce",
     "leader-epoch-fence",
+    LOCK_EPOCH,
     "reset-generation",
     "topic-version",
+    WRITE_FINGERPRINT,
 ];
 
 pub(super) fn is_active(name: &str) -> bool {

@@ -176,7 +176,10 @@ impl Pass {
                 }
                 self.frame.push(data(cursor, read));
             }
-            Fit::Later => self.frame.push(marks(cursor, read.marks)),
+            Fit::Later => {
+                self.has_skipped = true;
+                self.frame.push(marks(cursor, read.marks));
+            }
             Fit::Never(needed) => self.fail(cursor, limit_too_small(needed)),
         }
     }

@@ -6,11 +6,11 @@
 
 use std::error::Error;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures::future::OptionFuture;
 use http::{HeaderMap, HeaderValue, Request, Response, Uri, header};
 use http_body::{Body as _, Frame};
 use tokio::time::sleep;
@@ -20,6 +20,7 @@ use tower::{Service as _, ServiceExt as _};
 use waymark_node_base::mutants;
 use waymark_node_broker::admin::SharedAdmin;
 use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::NodeId;
 use waymark_proto::transport::MAX_MESSAGE;
 
 use super::Api;
@@ -81,36 +82,35 @@ pub(super) async fn buffer(
 impl BufferedCall {
     /// Builds the request for a local handler.
     pub(super) fn request(&self) -> Request<Body> {
-        let mut request = self.base(self.uri.clone());
+        let mut request = unary_request(self.uri.clone(), self.body.clone());
         *request.headers_mut() = self.headers.clone();
         request.extensions_mut().insert(self.call.clone());
         request
     }
+}
 
-    /// Builds the request to forward to another node.
-    fn outgoing(self) -> Option<Request<Body>> {
-        let path = self.uri.path_and_query()?.clone();
-        let mut request = self.base(Uri::from(path));
-        let mut headers = self.headers;
-        for name in [header::HOST, header::CONNECTION, header::CONTENT_LENGTH, header::USER_AGENT] {
-            headers.remove(name);
-        }
-        headers.insert(header::TE, HeaderValue::from_static("trailers"));
-        vouch(&self.call.caller, &mut headers);
-        let left = HeaderValue::from_str(&write_timeout(self.call.remaining()));
-        headers.insert(GRPC_TIMEOUT, left.ok()?);
-        headers.insert(REQUEST_ID, HeaderValue::from_str(&self.call.id).ok()?);
-        *request.headers_mut() = headers;
-        Some(request)
-    }
+/// Builds the request of a unary call from its message, which has its prefix.
+pub(super) fn unary_request(uri: Uri, message: Bytes) -> Request<Body> {
+    let mut request = Request::new(Body::new(Whole(Some(message))));
+    *request.method_mut() = http::Method::POST;
+    *request.version_mut() = http::Version::HTTP_2;
+    *request.uri_mut() = uri;
+    request
+}
 
-    fn base(&self, uri: Uri) -> Request<Body> {
-        let mut request = Request::new(Body::new(Whole(Some(self.body.clone()))));
-        *request.method_mut() = http::Method::POST;
-        *request.version_mut() = http::Version::HTTP_2;
-        *request.uri_mut() = uri;
-        request
+/// Turns a client's request into the one that another node gets.
+fn outgoing(mut request: Request<Body>, call: &CallContext) -> Option<Request<Body>> {
+    *request.uri_mut() = Uri::from(request.uri().path_and_query()?.clone());
+    request.extensions_mut().clear();
+    let headers = request.headers_mut();
+    for name in [header::HOST, header::CONNECTION, header::CONTENT_LENGTH, header::USER_AGENT] {
+        headers.remove(name);
     }
+    headers.insert(header::TE, HeaderValue::from_static("trailers"));
+    vouch(&call.caller, headers);
+    headers.insert(GRPC_TIMEOUT, HeaderValue::from_str(&write_timeout(call.remaining())).ok()?);
+    headers.insert(REQUEST_ID, HeaderValue::from_str(&call.id).ok()?);
+    Some(request)
 }
 
 /// Interval between liveness checks of a node with a request in flight.
@@ -135,27 +135,51 @@ pub(super) async fn pass_on(
     buffered: BufferedCall,
     here: Response<Body>,
 ) -> Response<Body> {
-    let (id, changes) = (Arc::clone(&buffered.call.id), buffered.method.changes);
-    let (Some(mut channel), Some(request)) = (api.parts.channels.to(address), buffered.outgoing())
-    else {
-        return here;
-    };
+    send(api, address, buffered.request(), &buffered.call, buffered.method).await.unwrap_or(here)
+}
+
+/// Hands a call to the node that its caller has named, without buffering it, so also a stream.
+pub(super) async fn relay(
+    api: &Api,
+    node: NodeId,
+    request: Request<Body>,
+    call: &CallContext,
+    method: Method,
+) -> Response<Body> {
+    let target = api.admin().nodes().into_iter().find(|view| view.node == node);
+    let sent = target.as_ref().map(|view| send(api, &view.address, request, call, method));
+    OptionFuture::from(sent).await.flatten().unwrap_or_else(|| {
+        let message = format!("node {} cannot reach node {node}", api.parts.node);
+        whole_call(refuse(FailureCode::NoLeader, message)).into_http()
+    })
+}
+
+/// Returns `None` if the call has had no effect and no answer.
+async fn send(
+    api: &Api,
+    address: &str,
+    request: Request<Body>,
+    call: &CallContext,
+    method: Method,
+) -> Option<Response<Body>> {
+    let mut channel = api.parts.channels.to(address)?;
+    let request = outgoing(request, call)?;
     let sent = async { channel.ready().await?.call(request).await };
     let answered = tokio::select! {
         answered = sent => answered.map_err(|error| (never_sent(&error), error.to_string())),
         () = silenced(api.admin(), address) => Err((false, "nothing is heard of it".to_owned())),
     };
     match answered {
-        Ok(answer) => answer,
-        Err((never_sent, error)) if !changes || never_sent => {
-            tracing::debug!(%id, address, error, "the leader's node was not reached");
-            here
+        Ok(answer) => Some(answer),
+        Err((never_sent, error)) if !method.changes || never_sent => {
+            tracing::debug!(id = %call.id, address, error, "the leader's node was not reached");
+            None
         }
         Err((_, error)) => {
-            tracing::debug!(%id, address, error, "the leader's node did not answer");
+            tracing::debug!(id = %call.id, address, error, "the leader's node did not answer");
             let message =
                 format!("the node at {address} did not answer; the call may have succeeded");
-            whole_call(refuse(FailureCode::OutcomeUnknown, message)).into_http()
+            Some(whole_call(refuse(FailureCode::OutcomeUnknown, message)).into_http())
         }
     }
 }

@@ -17,6 +17,7 @@
 //! | `topic_refs` | resolving topic references |
 //! | `addressee` | refusing calls that were meant for another node or cluster |
 //! | `forwarding`, `fan_out`, `node_channels`, `node_clients` | forwarding a call, or its items, to the leader |
+//! | `own_services` | the calls that `AppService` makes for its callers |
 //! | `other_nodes` | calls to another node for the Kafka listener |
 //! | `produce`, `produce_stream`, `receipt_order` | appending |
 //! | `fetch`, `fetch_stream`, `cursors`, `frame`, `read_consistency` | reading |
@@ -60,6 +61,7 @@ mod node_clients;
 mod nodes;
 mod offsets;
 mod other_nodes;
+mod own_services;
 mod produce;
 mod produce_stream;
 mod read_consistency;
@@ -119,12 +121,15 @@ use waymark_proto::v1::topic_service_server::TopicServiceServer;
 use waymark_proto::v1::transaction_service_server::TransactionServiceServer;
 
 pub use self::authentication::ClientPolicy;
-pub use self::budget::{CountRequests, GrpcSocket};
+pub use self::budget::{CountRequests, GrpcSocket, MessageSender, response_stream};
 use self::call::CallContext;
+pub use self::convert::records::{log_record, next_batch, plain, unreadable};
+pub use self::middleware::Answering;
 use self::middleware::{CallMiddleware, Entrance, NamedMiddleware};
 pub use self::node_channels::NodeChannels;
+pub use self::own_services::{CallCondition, Delegate, OwnCall, OwnServices};
 use self::reflection::Reflection;
-pub use self::status::whole_call;
+pub use self::status::{app_status, from_wire, whole_call};
 
 /// The dependencies of the services.
 #[derive(Debug, Clone)]
@@ -180,8 +185,9 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 21] = [
+pub const SERVICES: [&str; 22] = [
     "waymark.v1.AccessService",
+    "waymark.v1.AppService",
     "waymark.v1.AtomicWriteService",
     "waymark.v1.AuditService",
     "waymark.v1.BackupService",
@@ -205,13 +211,15 @@ pub const SERVICES: [&str; 21] = [
 ];
 
 /// Adds the public services to the routes of the client listener, and to those of the peer listener
-/// for the calls that other nodes forward.
+/// for the calls that other nodes forward. Also returns them for this node's own calls.
 #[must_use]
-pub fn routes(parts: ApiParts, of_peers: Routes) -> (Routes, Routes) {
+pub fn routes(parts: ApiParts, of_peers: Routes) -> (Routes, Routes, OwnServices) {
     let codec = Arc::new(Semaphore::new(records::CODEC_PERMITS));
     let shared = Arc::new(ApiShared { parts: Arc::new(parts), codec });
     let clients = with_services(Routes::default(), &shared, Entrance::Client);
-    (clients, with_services(of_peers, &shared, Entrance::Peer))
+    let peers = with_services(of_peers, &shared, Entrance::Peer);
+    let local = with_services(Routes::default(), &shared, Entrance::Local);
+    (clients, peers, OwnServices::new(shared, local))
 }
 
 fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) -> Routes {
@@ -225,8 +233,9 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
             })
         };
         ($service:ty, $handler:expr) => {{
+            let handler: fn(Api, _) -> Answering = $handler;
             let middleware =
-                CallMiddleware { handler: $handler, shared: Arc::clone(shared), entrance };
+                CallMiddleware { handler: Arc::new(handler), shared: Arc::clone(shared), entrance };
             NamedMiddleware::<$service>(middleware, PhantomData)
         }};
     }

@@ -22,12 +22,16 @@ pub(super) struct Method {
     pub(super) name: &'static str,
     /// Any node serves the method, forwarding to the leader if necessary.
     pub(super) any_node: bool,
+    /// Only one node can answer, and any other relays the call to it if the caller asks for that.
+    pub(super) is_relayed: bool,
     /// The method mutates state, so its outcome is unknown after a timeout.
     pub(super) changes: bool,
     /// The method is served before the cluster is formed.
     pub(super) unformed: bool,
     /// The response is a stream.
     pub(super) streams: bool,
+    /// The caller knows only gRPC's status codes, and not our classes of failures.
+    pub(super) is_for_apps: bool,
     pub(super) needs: Needs,
     /// The quotas that must have no debt. Each call counts as a request if that is among them.
     pub(super) quotas: [Option<Rate>; 2],
@@ -36,7 +40,22 @@ pub(super) struct Method {
 /// Describes a method that is never forwarded.
 const fn here(name: &'static str, changes: bool) -> Method {
     let (needs, quotas) = (Needs::Login, [Some(Rate::Requests), None]);
-    Method { name, any_node: false, changes, unformed: false, streams: false, needs, quotas }
+    Method {
+        name,
+        any_node: false,
+        is_relayed: false,
+        changes,
+        unformed: false,
+        streams: false,
+        is_for_apps: false,
+        needs,
+        quotas,
+    }
+}
+
+/// Describes a method of `AppService`. The calls that it makes are charged for the bytes.
+const fn app(name: &'static str, changes: bool) -> Method {
+    Method { is_for_apps: true, ..here(name, changes) }
 }
 
 const fn read(name: &'static str) -> Method {
@@ -54,6 +73,10 @@ impl Method {
 
     const fn stream(self) -> Self {
         Self { streams: true, ..self }
+    }
+
+    const fn relayed(self) -> Self {
+        Self { is_relayed: true, ..self }
     }
 
     const fn charged(self, bytes: Rate) -> Self {
@@ -88,6 +111,14 @@ const METHODS: &[(&str, Method)] = &[
     ("/waymark.v1.AccessService/SetPassword", here("set_password", true)),
     ("/waymark.v1.AccessService/SetQuota", here("set_quota", true)),
     ("/waymark.v1.AccessService/TestAcls", here("test_acls", false)),
+    ("/waymark.v1.AppService/GetTicket", app("get_ticket", true)),
+    ("/waymark.v1.AppService/Publish", app("publish", true)),
+    ("/waymark.v1.AppService/Read", app("read_topic", false)),
+    ("/waymark.v1.AppService/Settle", app("settle_jobs", true).free()),
+    ("/waymark.v1.AppService/Subscribe", app("subscribe", true).stream()),
+    ("/waymark.v1.AppService/Take", app("take", false)),
+    ("/waymark.v1.AppService/Transact", app("transact", true)),
+    ("/waymark.v1.AppService/Work", app("work", true).stream()),
     ("/waymark.v1.AtomicWriteService/Init", change("init_writer")),
     ("/waymark.v1.AtomicWriteService/Write", change("atomic_write").charged(Rate::Produce)),
     ("/waymark.v1.AuditService/DescribeAudit", here("describe_audit", false)),
@@ -114,8 +145,8 @@ const METHODS: &[(&str, Method)] = &[
     ("/waymark.v1.CompactionService/DescribeCompaction", read("describe_compaction")),
     ("/waymark.v1.CompactionService/EraseFiles", change("erase_files")),
     ("/waymark.v1.CompactionService/EraseKey", change("erase_key")),
-    ("/waymark.v1.FetchService/Fetch", here("fetch", false).charged(Rate::Consume)),
-    ("/waymark.v1.FetchService/FetchStream", here("fetch_stream", false).stream()),
+    ("/waymark.v1.FetchService/Fetch", here("fetch", false).relayed().charged(Rate::Consume)),
+    ("/waymark.v1.FetchService/FetchStream", here("fetch_stream", false).relayed().stream()),
     ("/waymark.v1.GroupService/DeleteGroups", change("delete_groups")),
     ("/waymark.v1.GroupService/DescribeGroups", read("describe_groups")),
     ("/waymark.v1.GroupService/GetLag", read("get_lag")),
@@ -125,7 +156,7 @@ const METHODS: &[(&str, Method)] = &[
     ("/waymark.v1.GroupService/ListOffsetHistory", read("list_offset_history")),
     ("/waymark.v1.GroupService/RemoveMembers", change("remove_members")),
     ("/waymark.v1.GroupService/ResetOffsets", change("reset_offsets")),
-    ("/waymark.v1.GroupService/Session", here("session", true).stream().free()),
+    ("/waymark.v1.GroupService/Session", here("session", true).relayed().stream().free()),
     ("/waymark.v1.GroupService/UndoOffsets", change("undo_offsets")),
     ("/waymark.v1.LimitService/ListLimits", here("list_limits", false)),
     ("/waymark.v1.LimitService/SetLimit", here("set_limit", true)),
@@ -145,8 +176,8 @@ const METHODS: &[(&str, Method)] = &[
     ("/waymark.v1.OffsetService/FetchOffsets", read("fetch_offsets")),
     ("/waymark.v1.OffsetService/ListOffsets", read("list_offsets")),
     ("/waymark.v1.ProduceService/InitProducer", change("init_producer")),
-    ("/waymark.v1.ProduceService/Produce", here("produce", true).charged(Rate::Produce)),
-    ("/waymark.v1.ProduceService/ProduceStream", here("produce_stream", true).stream()),
+    ("/waymark.v1.ProduceService/Produce", here("produce", true).relayed().charged(Rate::Produce)),
+    ("/waymark.v1.ProduceService/ProduceStream", here("produce_stream", true).relayed().stream()),
     ("/waymark.v1.RecordService/Append", change("append").charged(Rate::Produce)),
     ("/waymark.v1.RecordService/Read", read("read").charged(Rate::Consume)),
     ("/waymark.v1.RecordService/Tail", read("tail").stream()),

@@ -37,7 +37,7 @@ use super::call::{CallContext, REQUEST_ID, given_id};
 use super::certificate_check::check_certificate;
 use super::methods::{Method, Needs, method};
 use super::refusal::{UNFORMED, refuse, unsupported};
-use super::status::{for_first_version, translated, whole_call};
+use super::status::{app_status, for_first_version, translated, whole_call};
 use super::throttling::check_quotas;
 use super::{Api, ApiParts, ApiShared};
 use super::{addressee, forwarding};
@@ -49,11 +49,13 @@ pub(super) enum Entrance {
     Client,
     /// Other nodes forward calls here, and vouch for their callers.
     Peer,
+    /// No listener: this node calls itself for a caller that it has admitted.
+    Local,
 }
 
 /// Builds a service for each call, around the guard of its caller. So no handler can reach the
 /// broker in any other way.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct CallMiddleware {
     /// Builds the service and calls it. The service's type is hidden, so this is compiled once.
     pub(super) handler: Handler,
@@ -61,10 +63,10 @@ pub(super) struct CallMiddleware {
     pub(super) entrance: Entrance,
 }
 
-type Handler = fn(Api, Request<Body>) -> Answering;
+pub(super) type Handler = Arc<dyn Fn(Api, Request<Body>) -> Answering + Send + Sync>;
 
 /// The middleware under the name of the service `S`, by which tonic routes calls to it.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct NamedMiddleware<S>(pub(super) CallMiddleware, pub(super) PhantomData<fn() -> S>);
 
 impl<S: NamedService> NamedService for NamedMiddleware<S> {
@@ -76,7 +78,8 @@ const GRPC_STATUS: &str = "grpc-status";
 /// The version of the caller's library.
 const CLIENT_VERSION: &str = "waymark-client-version";
 
-type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
+/// The response of a service, once it is ready.
+pub type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
 impl<S> Service<Request<Body>> for NamedMiddleware<S> {
     type Response = Response<Body>;
@@ -109,7 +112,9 @@ impl CallMiddleware {
             Some(method) => self.serve(request, method, &id).instrument(span.clone()).await,
             None => Err(unsupported("this node does not know the call")),
         };
-        let mut response = answered.unwrap_or_else(|failure| whole_call(failure).into_http());
+        let is_for_apps = method.is_some_and(|method| method.is_for_apps);
+        let status = if is_for_apps { app_status } else { whole_call };
+        let mut response = answered.unwrap_or_else(|failure| status(failure).into_http());
         // For a stream, this logs only its start.
         let refused = response
             .headers()
@@ -150,13 +155,17 @@ impl CallMiddleware {
         )?;
         let body = request_while_valid(body, access, &login);
         let (deadline, request) = (call.deadline + GRACE, Request::from_parts(head, body));
-        let answering = handle(self.handler, &api, request, call, method);
+        let answering = handle(&self.handler, &api, request, call, method);
         let response = tokio::select! {
             biased;
             response = timeout_at(deadline, answering) => response.map_err(|_| late(method))?,
             // A change is answered, because its caller needs the outcome.
             () = until_invalid(access, &login), if !method.changes => login_ended().into_http(),
         };
+        if self.entrance == Entrance::Local {
+            // Its caller has leased the memory of the response.
+            return Ok(coded(response));
+        }
         let response = counted_response(coded(response), account);
         Ok(if method.streams { while_valid(response, Arc::clone(access), login) } else { response })
     }
@@ -172,6 +181,7 @@ async fn admit(
 ) -> Result<Arc<Guard>, Failure> {
     let guard = match entrance {
         Entrance::Peer => parts.access.guard(forwarded(&head.headers)),
+        Entrance::Local => head.extensions.get().cloned().ok_or_else(needs_credential)?,
         Entrance::Client => {
             let remote = head.extensions.get::<TcpConnectInfo>().and_then(|it| it.remote_addr());
             let tls = account.tls();
@@ -189,7 +199,7 @@ async fn admit(
             guard
         }
     };
-    check_quotas(&guard, method, entrance == Entrance::Peer)?;
+    check_quotas(&guard, method, entrance != Entrance::Client)?;
     match method.needs {
         Needs::Cluster(operation) => guard.for_cluster(operation),
         Needs::Nothing | Needs::Login => Ok(guard),
@@ -213,12 +223,15 @@ const FORMING_RETRY_MS: i32 = 100;
 const GRACE: Duration = Duration::from_millis(20);
 
 async fn handle(
-    handler: Handler,
+    handler: &Handler,
     api: &Api,
     mut request: Request<Body>,
     call: CallContext,
     method: Method,
 ) -> Response<Body> {
+    if let Some(node) = addressee::relay_target(request.headers(), method, api.parts.node) {
+        return forwarding::relay(api, node, request, &call, method).await;
+    }
     if !method.any_node || !call.may_hop() {
         request.extensions_mut().insert(call);
         let Ok(response) = handler(api.clone(), request).await;

@@ -9,7 +9,7 @@ use http_body_util::BodyExt as _;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
-use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::failure::{Failure, FailureCode, RetryClass};
 use waymark_proto::{rpc_status, v1};
 
 use super::refusal::refuse;
@@ -25,7 +25,25 @@ const MAX_MESSAGE: usize = 1 << 10;
 /// The status of a call that failed as a whole.
 #[must_use]
 pub fn whole_call(failure: Failure) -> Status {
-    let code = failure.code.grpc();
+    with_code(failure.code.grpc(), failure)
+}
+
+/// The status of a failed call of `AppService`: `UNAVAILABLE` if the caller should try again, and
+/// never `ABORTED`, which `Transact` keeps for itself.
+#[must_use]
+pub fn app_status(failure: Failure) -> Status {
+    let code = match (failure.code, failure.code.retry()) {
+        (_, RetryClass::Retry | RetryClass::Reroute | RetryClass::UnknownOutcome)
+        | (FailureCode::UnknownMember | FailureCode::MemberFenced | FailureCode::NotOwner, _) => {
+            Code::Unavailable
+        }
+        (_, RetryClass::Fenced | RetryClass::Done) => Code::FailedPrecondition,
+        (code, _) => code.grpc(),
+    };
+    with_code(code, failure)
+}
+
+fn with_code(code: Code, failure: Failure) -> Status {
     let mut message = failure.message.clone();
     let wire = v1::Failure::from(failure);
     let mut metadata = MetadataMap::new();
@@ -36,6 +54,28 @@ pub fn whole_call(failure: Failure) -> Status {
     let details = rpc_status::details(code, &message, &wire);
     let details = if details.len() <= MAX_DETAILS { details } else { Bytes::new() };
     Status::with_details_and_metadata(code, message, details, metadata)
+}
+
+/// Reads the status of a failed call. Without our code it comes from the transport.
+pub(super) fn failure_of(status: &Status) -> Failure {
+    let code = status.metadata().get(CODE).and_then(|code| code.to_str().ok()?.parse::<i32>().ok());
+    let code = code.and_then(|code| FailureCode::try_from(code).ok());
+    let bare = || refuse(code.unwrap_or(FailureCode::OutcomeUnknown), status.message());
+    let detailed = rpc_status::failure(status.details()).filter(|_| !status.details().is_empty());
+    detailed.map_or_else(bare, from_wire)
+}
+
+/// Converts a failure that a service has answered with. Drops its hint of a leader.
+#[must_use]
+pub fn from_wire(wire: v1::Failure) -> Failure {
+    let mut failure = refuse(wire.code(), wire.message);
+    failure.subject = wire.subject;
+    failure.retry_after_ms = wire.retry_after_ms;
+    failure.log_start_offset = wire.log_start_offset;
+    failure.limit = wire.limit;
+    let faults = wire.records.into_iter().map(|fault| (fault.record(), fault.message));
+    failure.records = faults.collect();
+    failure
 }
 
 /// Unwraps the status details for a client of the first version, which expects our bare failure
@@ -89,6 +129,28 @@ mod tests {
     fn a_long_message_is_cut_between_characters() {
         let failure = refuse(FailureCode::Internal, "ü".repeat(MAX_MESSAGE));
         assert_eq!(whole_call(failure).message().len(), MAX_MESSAGE);
+    }
+
+    #[test]
+    fn an_application_is_told_to_retry_by_one_code_alone() {
+        let code = |code| app_status(refuse(code, "why")).code();
+        for retriable in
+            [FailureCode::Throttled, FailureCode::OutcomeUnknown, FailureCode::NotOwner]
+        {
+            assert_eq!(code(retriable), Code::Unavailable);
+        }
+        assert_eq!(code(FailureCode::ProducerFenced), Code::FailedPrecondition);
+        assert_eq!(code(FailureCode::TopicNotFound), Code::NotFound);
+    }
+
+    #[test]
+    fn a_status_gives_its_failure_back_and_one_of_the_transport_an_unknown_outcome() {
+        let mut failure = refuse(FailureCode::Throttled, "slow down");
+        failure.retry_after_ms = 70;
+        assert_eq!(failure_of(&whole_call(failure.clone())), failure);
+        let long = refuse(FailureCode::PermissionDenied, "x".repeat(MAX_DETAILS));
+        assert_eq!(failure_of(&whole_call(long)).code, FailureCode::PermissionDenied);
+        assert_eq!(failure_of(&Status::unavailable("reset")).code, FailureCode::OutcomeUnknown);
     }
 
     #[test]

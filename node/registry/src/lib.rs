@@ -6,7 +6,7 @@
 //! | `request` | the query and the body of a request |
 //! | `schemas`, `subjects`, `settings` | the routes under `/schemas`, `/subjects` and `/config` |
 //! | `routes` | which path has which route |
-//! | `connection` | logins, and the memory of requests and responses |
+//! | `connection` | requests and responses |
 
 mod connection;
 mod errors;
@@ -16,4 +16,4 @@ mod schemas;
 mod settings;
 mod subjects;
 
-pub use self::connection::{RegistryParts, serve_connection};
+pub use self::connection::http_routes;

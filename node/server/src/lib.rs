@@ -64,6 +64,8 @@ pub struct Listeners {
     pub kafka: Vec<Incoming>,
     /// The listener of the schema registry, if enabled.
     pub registry: Option<Incoming>,
+    /// The HTTP listener for applications, if enabled.
+    pub http: Option<Incoming>,
 }
 
 /// The listener that serves a node's metrics.

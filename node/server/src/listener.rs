@@ -18,9 +18,8 @@ use tonic::service::Routes;
 use tower::layer::layer_fn;
 use tower::util::MapRequestLayer;
 use waymark_node_base::mutants;
-use waymark_node_budget::{Budget, Socket};
+use waymark_node_budget::{Budget, HttpConnection, HttpParts, HttpRoutes, Socket};
 use waymark_node_grpc::{ClientPolicy, CountRequests, GrpcSocket};
-use waymark_node_registry::{RegistryParts, serve_connection};
 use waymark_proto::transport::{Accept, Purpose, TlsPeer, server};
 
 use super::message_chunks::MessageChunks;
@@ -111,20 +110,24 @@ impl Listener {
         Self { name: "peer", task, closing }
     }
 
-    /// Opens the listener of the schema registry.
-    pub(super) fn for_registry(parts: RegistryParts, arrivals: Arrivals) -> Self {
+    /// Opens a listener of HTTP/1.1.
+    pub(super) fn for_http(parts: HttpParts, routes: HttpRoutes, arrivals: Arrivals) -> Self {
+        let name = parts.name;
         let closing = CancellationToken::new();
         let sockets = arrivals.secured().take_until(closing.clone().cancelled_owned());
         let serving = sockets.for_each_concurrent(None, move |socket| {
-            let served = socket.map(|socket| tokio::spawn(serve_connection(parts.clone(), socket)));
+            let serve = |socket| HttpConnection::serve(parts.clone(), Arc::clone(&routes), socket);
+            let served = socket.map(|socket| tokio::spawn(serve(socket)));
             async move {
                 match served {
                     Ok(task) => drop(AbortOnDropHandle::new(task).await),
-                    Err(error) => tracing::warn!(%error, "a connection to the registry has failed"),
+                    Err(error) => {
+                        tracing::warn!(%error, listener = name, "an HTTP connection has failed")
+                    }
                 }
             }
         });
-        Self { name: "registry", task: tokio::spawn(serving.map(Ok)), closing }
+        Self { name, task: tokio::spawn(serving.map(Ok)), closing }
     }
 
     /// Resolves when the server task ends, which is always a failure while the listener is open.

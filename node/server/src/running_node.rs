@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use futures::future::{BoxFuture, OptionFuture};
+use futures::future::{BoxFuture, OptionFuture, join_all};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
+use waymark_node_apps::Apps;
 use waymark_node_broker::access::AccessControl;
 use waymark_node_broker::{Broker, ChangeNotifier};
 use waymark_node_config::Config;
@@ -39,7 +40,9 @@ pub struct RunningNode {
     peers: Listener,
     metrics: Option<Endpoint>,
     kafka: Option<KafkaListener>,
-    registry: Option<Listener>,
+    /// Those of the schema registry and of applications.
+    http: Vec<Listener>,
+    apps: Apps,
     access: Arc<AccessControl>,
     /// Signals to client streams that shutdown has begun.
     draining: CancellationToken,
@@ -92,10 +95,12 @@ impl RunningNode {
         let (consensus, broker) = start_broker(features, config, &env, nodes, storage).await?;
         let token_keys = options::token_keys(config, &without_peer_tls, &consensus);
         let serving = Serving::new(config, &env, &consensus, &broker, tls.clone(), token_keys);
-        let (clients, peers) = serving.grpc(listeners.client, listeners.peer).await;
+        let (clients, peers, apps) = serving.grpc(listeners.client, listeners.peer).await;
         let kafka = serving.kafka(listeners.kafka);
         let registry = listeners.registry.map(|incoming| serving.registry(incoming));
-        let Serving { access, draining, .. } = serving;
+        let for_apps = listeners.http.map(|incoming| serving.apps(&apps, incoming));
+        let http = registry.into_iter().chain(for_apps).collect();
+        let Serving { access, stopping, draining, .. } = serving;
         let metrics = listeners.metrics.map(|listener| {
             let sources = Sources {
                 node,
@@ -110,7 +115,7 @@ impl RunningNode {
                 policy: options::policy(config, config.tls.metrics),
                 usage: listener.usage,
                 started: Instant::now(),
-                draining: draining.clone(),
+                draining: stopping,
             };
             Endpoint::open(sources, listener.incoming)
         });
@@ -131,7 +136,8 @@ impl RunningNode {
             peers,
             metrics,
             kafka,
-            registry,
+            http,
+            apps,
             access,
             draining,
             background,
@@ -155,6 +161,7 @@ impl RunningNode {
                 error = self.failed() => Err(error),
             };
             if ended.is_ok() {
+                self.apps.drain().await;
                 self.consensus.await_acknowledgements().await;
             }
             self.stop().await;
@@ -191,12 +198,8 @@ impl RunningNode {
         self.draining.cancel();
         self.background.cancel();
         let kafka = self.kafka.take().map(|listener| listener.close(GOODBYE));
-        let registry = self.registry.as_mut().map(|listener| listener.close(GOODBYE));
-        futures::join!(
-            self.clients.close(GOODBYE),
-            OptionFuture::from(kafka),
-            OptionFuture::from(registry)
-        );
+        let http = self.http.iter_mut().map(|listener| listener.close(GOODBYE));
+        futures::join!(self.clients.close(GOODBYE), OptionFuture::from(kafka), join_all(http));
         self.access.flush_audit_topic().await;
         if timeout(LAST_CHECKPOINTS, self.consensus.shutdown()).await.is_err() {
             tracing::warn!("stopping without the last checkpoints");

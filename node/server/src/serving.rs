@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
+use waymark_node_apps::Apps;
 use waymark_node_broker::Broker;
 use waymark_node_broker::access::{AccessControl, AccessParts, KeySource};
-use waymark_node_budget::Budget;
+use waymark_node_budget::{Budget, HttpParts, HttpRoutes};
 use waymark_node_config::{AuthMode, Config, TlsUse};
 use waymark_node_consensus::Consensus;
 use waymark_node_consensus::env::Env;
 use waymark_node_grpc::{ApiParts, NodeChannels, routes};
 use waymark_node_kafka::{KafkaListener, KafkaParts, ListenerSettings};
-use waymark_node_registry::RegistryParts;
 use waymark_proto::environment::Clock;
 use waymark_proto::ids::NodeId;
 use waymark_proto::transport::Accept;
@@ -31,7 +31,9 @@ pub(super) struct Serving<'a> {
     /// Dates the records that have no timestamp.
     clock: Arc<dyn Clock>,
     pub(super) access: Arc<AccessControl>,
-    /// Signals to client streams that shutdown has begun.
+    /// Signals that shutdown has begun: the node is unready, and applications leave it.
+    pub(super) stopping: CancellationToken,
+    /// Signals to all other client streams that the node is about to close them.
     pub(super) draining: CancellationToken,
 }
 
@@ -66,7 +68,8 @@ impl<'a> Serving<'a> {
         let channels = Arc::new(channels);
         let (budget, draining) = (options::clients(config), CancellationToken::new());
         log_openness(config);
-        Self { config, env, consensus, tls, budget, channels, clock, access, draining }
+        let stopping = draining.child_token();
+        Self { config, env, consensus, tls, budget, channels, clock, access, stopping, draining }
     }
 
     fn acceptor(&self, port: Port) -> Option<Arc<dyn Accept>> {
@@ -78,7 +81,11 @@ impl<'a> Serving<'a> {
     }
 
     /// Opens the client listener and the peer listener.
-    pub(super) async fn grpc(&self, clients: Incoming, peers: Incoming) -> (Listener, Listener) {
+    pub(super) async fn grpc(
+        &self,
+        clients: Incoming,
+        peers: Incoming,
+    ) -> (Listener, Listener, Apps) {
         let Self { config, env, consensus, .. } = *self;
         let policy = options::policy(config, config.tls.client);
         let parts = ApiParts {
@@ -92,7 +99,8 @@ impl<'a> Serving<'a> {
             clock: Arc::clone(&self.clock),
             draining: self.draining.clone(),
         };
-        let (for_clients, for_peers) = routes(parts, consensus.peer_routes());
+        let (for_clients, for_peers, own) = routes(parts, consensus.peer_routes());
+        let apps = Apps::new(own, config, self.stopping.clone());
         let arrivals = Arrivals {
             incoming: peers,
             budget: options::peers(config),
@@ -111,27 +119,39 @@ impl<'a> Serving<'a> {
         let arrivals = Arrivals { incoming: clients, budget, tls: self.acceptor(Port::Client) };
         let streams = is_limited.then_some(config.listen.streams_per_connection);
         let clients = Listener::for_clients(
-            for_clients.add_service(health_service),
+            apps.add_to(for_clients).add_service(health_service),
             arrivals,
             policy,
             streams,
         );
-        tokio::spawn(health::report(reporter, consensus.clone(), self.draining.clone()));
-        (clients, peers)
+        tokio::spawn(health::report(reporter, consensus.clone(), self.stopping.clone()));
+        (clients, peers, apps)
     }
 
-    /// Opens the listener of the schema registry, which demands what the client listener does.
+    /// Opens the listener of the schema registry.
     pub(super) fn registry(&self, incoming: Incoming) -> Listener {
+        self.http("registry", waymark_node_registry::http_routes(), incoming)
+    }
+
+    /// Opens the HTTP listener for applications.
+    pub(super) fn apps(&self, apps: &Apps, incoming: Incoming) -> Listener {
+        let consensus = self.consensus.clone();
+        self.http("HTTP listener", apps.http_routes(move || consensus.is_ready()), incoming)
+    }
+
+    /// Opens a listener of HTTP/1.1, which demands what the client listener does.
+    fn http(&self, name: &'static str, routes: HttpRoutes, incoming: Incoming) -> Listener {
         let policy = options::policy(self.config, self.config.tls.client);
-        let parts = RegistryParts {
+        let parts = HttpParts {
+            name,
             access: Arc::clone(&self.access),
             budget: self.budget.clone(),
             requires_tls: policy.requires_tls,
             allows_anonymous: policy.allows_anonymous,
             draining: self.draining.clone(),
         };
-        let (budget, tls) = (self.budget_by_address(), self.acceptor(Port::Registry));
-        Listener::for_registry(parts, Arrivals { incoming, budget, tls })
+        let (budget, tls) = (self.budget_by_address(), self.acceptor(Port::Http));
+        Listener::for_http(parts, routes, Arrivals { incoming, budget, tls })
     }
 
     /// Opens the Kafka listeners, if there are any.

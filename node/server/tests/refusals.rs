@@ -66,6 +66,7 @@ async fn start(disk: &SimDisk, node: u32) -> Result<RunningNode, NodeError> {
         metrics: None,
         kafka: Vec::new(),
         registry: None,
+        http: None,
     };
     RunningNode::start(&settings(node), env, listeners).await
 }

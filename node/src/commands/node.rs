@@ -258,12 +258,17 @@ async fn serve(config: &Config, stop: BoxFuture<'_, ()>) -> Result<(), NodeFailu
         Some(at) => Some(address::bind("registry.address", at).await?),
         None => None,
     };
+    let http = match config.apps.listens_at() {
+        Some(at) => Some(address::bind("apps.http_address", at).await?),
+        None => None,
+    };
     let listeners = Listeners {
         client: address::bind("listen.client", &config.listen.client).await?,
         peer: address::bind("listen.peer", &config.listen.peer).await?,
         metrics,
         kafka,
         registry,
+        http,
     };
     let env = environment(config)?;
     console::start_beside(config)?;

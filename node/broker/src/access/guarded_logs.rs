@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
@@ -10,7 +11,7 @@ use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{IdempotentWrite, Read, Write};
 use waymark_node_state::access::{Resource, ResourceType};
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::TopicPartition;
+use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::guard::Guard;
 use crate::admin::NamedTopic;
@@ -40,6 +41,15 @@ impl RecordLogs for Guard {
         self.note_use(Write, topic);
         let Some(share) = share else { return Ok(appending) };
         Ok(appending.inspect(move |_| drop(share)).boxed())
+    }
+
+    fn check_batch(&self, topic: TopicId, batch: &Bytes) -> Result<(), Failure> {
+        let name = self.parts().admin.topic_name(topic);
+        self.check_hiding(
+            Write,
+            &name.ok_or_else(|| no_leader("this node does not know the topic"))?,
+        )?;
+        self.parts().logs.check_batch(topic, batch)
     }
 
     async fn until_room(&self, bytes: usize) {

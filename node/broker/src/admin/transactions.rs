@@ -69,6 +69,8 @@ pub struct AtomicRequest {
     pub batches: Vec<(TopicPartition, Bytes)>,
     /// The offsets of one group.
     pub offsets: Option<CommitOffsets>,
+    /// Tells a retry from another write, where its batches may differ from the first attempt's.
+    pub fingerprint: Option<u32>,
 }
 
 /// How an atomic write has ended.

@@ -236,7 +236,7 @@ async fn an_atomic_write_is_refused_unless_it_repeats_a_committed_one() {
     let fixture = BrokerFixture::start().await;
     let write = async |producer: &TransactionalProducer| {
         let (producer, batches) = (producer.clone(), vec![(at(0), batch(1, None))]);
-        let request = AtomicRequest { producer, batches, offsets: None };
+        let request = AtomicRequest { producer, batches, offsets: None, fingerprint: None };
         let outcome = fixture.broker.write_atomically(request, deadline()).await;
         let next = outcome.and_then(|outcome| outcome.receipts.map(|_| outcome.next));
         next.map_err(|failure| failure.code)

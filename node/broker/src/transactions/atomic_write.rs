@@ -33,7 +33,10 @@ pub(super) const LONGEST: Duration = Duration::from_secs(30);
 /// The checked batches of each shard, with their positions in the request.
 type ShardBatches = BTreeMap<ShardId, Vec<(usize, ProduceItem)>>;
 
-fn checksum(AtomicRequest { batches, offsets, .. }: &AtomicRequest) -> u32 {
+fn checksum(AtomicRequest { batches, offsets, fingerprint, .. }: &AtomicRequest) -> u32 {
+    if let Some(fingerprint) = fingerprint {
+        return *fingerprint;
+    }
     let add = |crc, at: TopicPartition, content: &[u8]| {
         [&at.topic.0[..], &at.partition.0.to_be_bytes(), content]
             .into_iter()

@@ -88,7 +88,8 @@ async fn a_replaced_writer_learns_of_its_commit_and_is_fenced_for_other_content(
     let old = fixture.take_id("job").await.unwrap();
     let write = async |records| {
         let batches = vec![(at(0), batch(records, None))];
-        let request = AtomicRequest { producer: old.clone(), batches, offsets: None };
+        let request =
+            AtomicRequest { producer: old.clone(), batches, offsets: None, fingerprint: None };
         let outcome = fixture.broker.write_atomically(request, deadline()).await;
         outcome.map(|outcome| outcome.receipts.is_ok()).map_err(|failure| failure.code)
     };

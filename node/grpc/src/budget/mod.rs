@@ -8,5 +8,6 @@ mod response;
 mod socket;
 
 pub use self::request::CountRequests;
-pub(crate) use self::response::{MessageSender, counted_response, last_frame, response_stream};
+pub use self::response::{MessageSender, response_stream};
+pub(crate) use self::response::{counted_response, last_frame};
 pub use self::socket::GrpcSocket;

@@ -26,8 +26,12 @@ const ENTRY_BYTES: usize = 512;
 /// The most entries of a message. The limits of each call are lower, but apply only once decoded.
 const MOST_ENTRIES: usize = 500_000;
 /// The unary calls that carry records.
-const WITH_RECORDS: [&str; 2] =
-    ["/waymark.v1.ProduceService/Produce", "/waymark.v1.RecordService/Append"];
+const WITH_RECORDS: [&str; 4] = [
+    "/waymark.v1.AppService/Publish",
+    "/waymark.v1.AppService/Transact",
+    "/waymark.v1.ProduceService/Produce",
+    "/waymark.v1.RecordService/Append",
+];
 
 /// Wraps the services of a listener whose connections are of type [`super::GrpcSocket`].
 #[derive(Debug, Clone)]

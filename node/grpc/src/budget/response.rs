@@ -32,13 +32,13 @@ struct EncodedMessages(Arc<Mutex<Option<mpsc::Receiver<EncodedMessage>>>>);
 
 /// Sends the messages of a response stream, which ends when this is dropped.
 #[derive(Debug)]
-pub(crate) struct MessageSender {
+pub struct MessageSender {
     account: Arc<Account>,
     out: mpsc::Sender<EncodedMessage>,
 }
 
 /// Returns a response stream. The stream that tonic sees is empty.
-pub(crate) fn response_stream<M>(
+pub fn response_stream<M>(
     account: Arc<Account>,
 ) -> (MessageSender, tonic::Response<ReceiverStream<M>>) {
     let (out, messages) = mpsc::channel(MESSAGES_WAITING);
@@ -53,12 +53,12 @@ impl MessageSender {
     }
 
     /// Returns an empty lease for a message.
-    pub(crate) fn lease(&self) -> Lease {
+    pub fn lease(&self) -> Lease {
         self.account.lease(Pool::Responses)
     }
 
     /// Sends a message, whose memory `lease` may already hold. Returns whether the stream goes on.
-    pub(crate) async fn send(&self, message: impl prost::Message, lease: Lease) -> bool {
+    pub async fn send(&self, message: impl prost::Message, lease: Lease) -> bool {
         let size = message.encoded_len();
         let Some(length) = u32::try_from(size).ok().filter(|_| size <= MAX_MESSAGE) else {
             let why = format!("a response has {size} bytes, and the limit is {MAX_MESSAGE}");
@@ -74,13 +74,18 @@ impl MessageSender {
         self.out.send(Ok(lease.hold(bytes.len(), bytes.into()))).await.is_ok()
     }
 
+    /// Resolves once a message can be sent without a wait, or the client is gone.
+    pub async fn until_room(&self) {
+        drop(self.out.reserve().await);
+    }
+
     /// Ends the stream with an error, unless the client is gone.
-    pub(crate) async fn fail(&self, status: Status) {
+    pub async fn fail(&self, status: Status) {
         let _ = self.out.send(Err(status)).await;
     }
 
     /// Resolves once the client is gone.
-    pub(crate) async fn closed(&self) {
+    pub async fn closed(&self) {
         self.out.closed().await;
     }
 }

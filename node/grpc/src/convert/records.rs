@@ -96,7 +96,10 @@ pub(crate) fn by_partition(
 }
 
 /// Converts a wire record to a batch record.
-pub(crate) fn plain(record: &v1::LogRecord, now_ms: i64) -> Result<PlainRecord, Failure> {
+///
+/// # Errors
+/// If its timestamp is negative.
+pub fn plain(record: &v1::LogRecord, now_ms: i64) -> Result<PlainRecord, Failure> {
     let headers = record.headers.iter();
     let headers = headers.map(|header| (Bytes::from(header.key.clone()), header.value.clone()));
     Ok(PlainRecord {
@@ -110,7 +113,7 @@ pub(crate) fn plain(record: &v1::LogRecord, now_ms: i64) -> Result<PlainRecord, 
 
 /// Converts a stored record to its wire form. Invalid UTF-8 in header keys is replaced, because
 /// protobuf would refuse the whole message.
-pub(crate) fn log_record(record: PlainRecord) -> v1::LogRecord {
+pub fn log_record(record: PlainRecord) -> v1::LogRecord {
     let headers = record
         .headers
         .into_iter()
@@ -126,7 +129,7 @@ pub(crate) fn log_record(record: PlainRecord) -> v1::LogRecord {
 
 /// Returns the failure for an undecodable stored batch. Batches are validated on arrival, but the
 /// producer is trusted for the records inside.
-pub(crate) fn unreadable(error: &BadBatch) -> Failure {
+pub fn unreadable(error: &BadBatch) -> Failure {
     refuse(FailureCode::CorruptBatch, format!("the stored batch cannot be decoded: {error}"))
 }
 
@@ -138,7 +141,10 @@ pub(crate) struct Page {
 }
 
 /// Takes the first of the batches, and decodes it.
-pub(crate) fn next_batch(batches: &mut Bytes) -> Result<Vec<PlainRecord>, BadBatch> {
+///
+/// # Errors
+/// If it is incomplete or malformed, or takes too much memory.
+pub fn next_batch(batches: &mut Bytes) -> Result<Vec<PlainRecord>, BadBatch> {
     batch::decode(ReceivedBatch::split_from(batches, false)?.whole)
 }
 

@@ -172,6 +172,9 @@ impl Api {
         let mut started = Vec::with_capacity(ranges.len());
         for (given, ranges) in request.settlements.iter().zip(&ranges) {
             let write = match topics.partition(given.topic.as_ref(), given.partition) {
+                Ok((_, at)) if self.has_later_leader(call, at) => {
+                    Err(refuse(FailureCode::NotOwner, "the locks have ended with their leader"))
+                }
                 Ok((_, at)) => {
                     self.guard.share_acknowledge(&member, at, ranges, call.deadline).await
                 }
@@ -183,6 +186,12 @@ impl Api {
         Ok(failures
             .map(|failure| v1::SettlementResult { failure: failure.map(Into::into) })
             .collect())
+    }
+
+    /// A later leader may have given the member the same records with the same delivery counts.
+    fn has_later_leader(&self, call: &CallContext, at: TopicPartition) -> bool {
+        let epoch = || Some(self.logs().marks(at)?.leader_epoch);
+        call.lock_epoch.is_some_and(|locked_in| epoch() > Some(locked_in))
     }
 
     async fn shared_partition(

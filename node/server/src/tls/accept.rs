@@ -36,7 +36,7 @@ pub(crate) enum Port {
     Client,
     Peer,
     Metrics,
-    Registry,
+    Http,
     Kafka {
         needs_certificate: bool,
     },

@@ -116,7 +116,7 @@ impl Tls {
         directory: &Directory,
     ) -> Option<Arc<dyn Accept>> {
         let setting = match port {
-            Port::Client | Port::Registry => self.settings.client,
+            Port::Client | Port::Http => self.settings.client,
             Port::Peer => self.settings.peer,
             Port::Metrics => self.settings.metrics,
             Port::Kafka { .. } | Port::KafkaSasl => TlsUse::Required,

@@ -200,6 +200,7 @@ impl Nodes {
             let [client, peer, metrics, ssl, sasl, registry] = &addresses;
             let listeners = Listeners {
                 registry: Some(incoming(registry).await),
+                http: None,
                 client: incoming(client).await,
                 peer: incoming(peer).await,
                 metrics: Some(MetricsListener {

@@ -86,6 +86,7 @@ impl SimCluster {
             let ended = loop {
                 let listeners = Listeners {
                     registry: None,
+                    http: None,
                     client: Box::pin(incoming(CLIENT_PORT)),
                     peer: Box::pin(incoming(PEER_PORT)),
                     metrics: None,

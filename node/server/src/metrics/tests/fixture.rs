@@ -112,6 +112,7 @@ impl NodeFixture {
         };
         let listeners = Listeners {
             registry: None,
+            http: None,
             client: clients,
             peer: peers,
             metrics: Some(MetricsListener { incoming: watchers, usage }),

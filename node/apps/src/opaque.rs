@@ -1,0 +1,248 @@
+//! The strings that callers carry from one call to the next. Each is a prefix for its kind and
+//! version, and in base64url the cluster's tag, a protobuf message and a checksum. None is signed,
+//! because none grants a right.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
+use prost::Message;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{ClusterId, PartitionId, TopicId, TopicPartition};
+
+use crate::refusal::invalid;
+
+/// A cursor of 1,000 partitions fits, and so does an ack id with the longest name of a group.
+const LONGEST_TEXT: usize = 16 << 10;
+
+/// Tells the strings of two clusters apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ClusterTag([u8; 4]);
+
+impl From<ClusterId> for ClusterTag {
+    fn from(cluster: ClusterId) -> Self {
+        Self(crc32c::crc32c(&cluster.0).to_be_bytes())
+    }
+}
+
+pub(crate) trait Opaque: Message + Default {
+    const PREFIX: &str;
+    /// What messages call it.
+    const NAME: &str;
+    /// What a caller does without a usable one.
+    const CURE: &str;
+
+    fn text(&self, cluster: ClusterTag) -> String {
+        let mut bytes = Vec::with_capacity(self.encoded_len() + 8);
+        bytes.extend(cluster.0);
+        // A vector grows as needed, so encoding cannot fail.
+        let _ = self.encode(&mut bytes);
+        bytes.extend(checksum(Self::PREFIX, &bytes));
+        let mut text = String::with_capacity(Self::PREFIX.len() + bytes.len().div_ceil(3) * 4);
+        text.push_str(Self::PREFIX);
+        URL_SAFE_NO_PAD.encode_string(bytes, &mut text);
+        text
+    }
+
+    fn parse(text: &str, cluster: ClusterTag) -> Result<Self, Failure> {
+        let (name, cure) = (Self::NAME, Self::CURE);
+        let encoded = text.strip_prefix(Self::PREFIX).ok_or_else(|| match text.is_empty() {
+            true => invalid(format!("the {name} is missing: {cure}")),
+            false => invalid(format!("this is no {name}, or one of a later release: {cure}")),
+        })?;
+        let (tag, message) = unsealed(Self::PREFIX, encoded).ok_or_else(Self::damaged)?;
+        if tag != cluster {
+            let why = format!("the {name} belongs to another cluster: {cure}");
+            return Err(Failure::new(FailureCode::ClusterMismatch, why));
+        }
+        Self::decode(message).map_err(|_| Self::damaged())
+    }
+
+    fn damaged() -> Failure {
+        invalid(format!("the {} is damaged: pass it on unchanged, or {}", Self::NAME, Self::CURE))
+    }
+
+    /// Reads the id of a topic from one of its fields.
+    fn topic(id: &[u8]) -> Result<TopicId, Failure> {
+        TopicId::from_slice(id).map_err(|_| Self::damaged())
+    }
+
+    fn partition(id: &[u8], partition: i32) -> Result<TopicPartition, Failure> {
+        Ok(TopicPartition { topic: Self::topic(id)?, partition: PartitionId(partition) })
+    }
+}
+
+fn checksum(prefix: &str, bytes: &[u8]) -> [u8; 4] {
+    crc32c::crc32c_append(crc32c::crc32c(prefix.as_bytes()), bytes).to_be_bytes()
+}
+
+fn unsealed(prefix: &str, encoded: &str) -> Option<(ClusterTag, Bytes)> {
+    let encoded = Some(encoded).filter(|encoded| encoded.len() <= LONGEST_TEXT)?;
+    let bytes = Bytes::from(URL_SAFE_NO_PAD.decode(encoded).ok()?);
+    let (content, sum) = bytes.split_last_chunk()?;
+    let (tag, message) = content.split_first_chunk()?;
+    (checksum(prefix, content) == *sum).then(|| (ClusterTag(*tag), bytes.slice_ref(message)))
+}
+
+pub(crate) fn id_bytes(topic: TopicId) -> Bytes {
+    Bytes::copy_from_slice(&topic.0)
+}
+
+/// Decides alone how any node partitions and splits a request, so that a retry has equal batches.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PublishTicket {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) topic_id: Bytes,
+    #[prost(int64, tag = "2")]
+    pub(crate) producer_id: i64,
+    #[prost(int32, tag = "3")]
+    pub(crate) epoch: i32,
+    #[prost(int32, tag = "4")]
+    pub(crate) partitions: i32,
+    #[prost(int32, tag = "5")]
+    pub(crate) batch_bytes: i32,
+}
+
+impl Opaque for PublishTicket {
+    const PREFIX: &str = "p1.";
+    const NAME: &str = "ticket to publish";
+    const CURE: &str = "get a new ticket for the topic";
+}
+
+/// The identity of a writer's next atomic write.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct WriterTicket {
+    #[prost(string, tag = "1")]
+    pub(crate) writer: String,
+    #[prost(int64, tag = "2")]
+    pub(crate) producer_id: i64,
+    #[prost(int32, tag = "3")]
+    pub(crate) epoch: i32,
+}
+
+impl Opaque for WriterTicket {
+    const PREFIX: &str = "w1.";
+    const NAME: &str = "ticket of a writer";
+    const CURE: &str = "get a new ticket for the writer";
+}
+
+/// One delivery of a subscription.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RecordAck {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) topic_id: Bytes,
+    #[prost(int32, tag = "2")]
+    pub(crate) partition: i32,
+    #[prost(int64, tag = "3")]
+    pub(crate) offset: i64,
+    #[prost(int64, tag = "4")]
+    pub(crate) fencing_epoch: i64,
+    /// See [`member_id`].
+    #[prost(fixed64, tag = "5")]
+    pub(crate) member: u64,
+    /// Only an atomic subscription sets this field and the next two.
+    #[prost(string, tag = "6")]
+    pub(crate) group: String,
+    #[prost(int32, tag = "7")]
+    pub(crate) member_epoch: i32,
+    /// The group's offset once all earlier deliveries are committed, if it has one by then.
+    #[prost(int64, optional, tag = "8")]
+    pub(crate) preceding: Option<i64>,
+}
+
+impl Opaque for RecordAck {
+    const PREFIX: &str = "r1.";
+    const NAME: &str = "ack id of a subscription";
+    const CURE: &str = "subscribe again to get the record anew";
+}
+
+/// One delivery of a job.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct JobAck {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) topic_id: Bytes,
+    #[prost(int32, tag = "2")]
+    pub(crate) partition: i32,
+    #[prost(int64, tag = "3")]
+    pub(crate) offset: i64,
+    #[prost(int32, tag = "4")]
+    pub(crate) leader_epoch: i32,
+    /// Holds the lock. See [`member_id`].
+    #[prost(fixed64, tag = "5")]
+    pub(crate) member: u64,
+    #[prost(string, tag = "6")]
+    pub(crate) group: String,
+    #[prost(int32, tag = "7")]
+    pub(crate) delivery_count: i32,
+}
+
+impl Opaque for JobAck {
+    const PREFIX: &str = "j1.";
+    const NAME: &str = "ack id of a job";
+    const CURE: &str = "wait until the job comes again";
+}
+
+/// A reader's position in a topic.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Cursor {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) topic_id: Bytes,
+    /// The next offset of each partition.
+    #[prost(int64, repeated, tag = "2")]
+    pub(crate) offsets: Vec<i64>,
+}
+
+impl Opaque for Cursor {
+    const PREFIX: &str = "c1.";
+    const NAME: &str = "cursor";
+    const CURE: &str = "read without a cursor";
+}
+
+/// Returns the id in its group of the member with this random number.
+pub(crate) fn member_id(member: u64) -> String {
+    format!("app-{member:016x}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HERE: ClusterTag = ClusterTag(*b"here");
+
+    fn cursor(offsets: Vec<i64>) -> Cursor {
+        Cursor { topic_id: id_bytes(TopicId([7; 16])), offsets }
+    }
+
+    #[test]
+    fn a_string_keeps_its_form_for_later_releases() {
+        let text = "PINNED";
+        assert_eq!(cursor(vec![5, 0]).text(HERE), text);
+        assert_eq!(Cursor::parse(text, HERE), Ok(cursor(vec![5, 0])));
+    }
+
+    #[test]
+    fn the_largest_cursor_is_read_back() {
+        let largest = cursor(vec![i64::MAX; 1_000]);
+        assert_eq!(Cursor::parse(&largest.text(HERE), HERE), Ok(largest));
+    }
+
+    #[test]
+    fn each_changed_or_missing_character_is_noticed() {
+        let text = cursor(vec![5, 900]).text(HERE);
+        for at in 0..text.len() {
+            let other = if &text[at..=at] == "A" { "B" } else { "A" };
+            for damaged in [[&text[..at], other, &text[at + 1..]].concat(), text[..at].to_owned()] {
+                let failure = Cursor::parse(&damaged, HERE).unwrap_err();
+                assert_eq!(failure.code, FailureCode::InvalidArgument, "{damaged}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_string_of_another_cluster_or_kind_names_that_cause() {
+        let text = cursor(vec![5]).text(HERE);
+        let foreign = Cursor::parse(&text, ClusterTag(*b"else")).unwrap_err();
+        assert!(foreign.message.contains("another cluster"), "{foreign}");
+        let misused = PublishTicket::parse(&text, HERE).unwrap_err();
+        assert!(misused.message.contains("no ticket to publish"), "{misused}");
+    }
+}

@@ -1,0 +1,18 @@
+//! Reads records for a caller, within the memory that all clients share.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `fetches` | one fetch, and the memory that it may take |
+//! | `fetched` | a response's batches, which it decodes one at a time |
+//! | `reader` | the positions in partitions, and one fetch at each leader |
+//! | `topic_reader` | `Read`: a reader of a whole topic, and its cursor |
+
+mod fetched;
+mod fetches;
+mod reader;
+mod topic_reader;
+
+pub(crate) use self::fetched::ResponseRoom;
+pub(crate) use self::fetches::{IDLE_BYTES, leased};
+pub(crate) use self::reader::Reader;
+pub(crate) use self::topic_reader::{TopicReader, read};

@@ -1,0 +1,298 @@
+//! Reads partitions from their positions on. A leader gets its next fetch only when its last
+//! response is delivered, so a reader keeps one response for each leader at most.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::task::Poll;
+
+use futures::FutureExt as _;
+use futures::future::OptionFuture;
+use tokio::time::{Instant, sleep_until};
+use waymark_node_budget::Lease;
+use waymark_proto::batch::PlainRecord;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, TopicPartition};
+use waymark_proto::v1;
+
+use super::fetched::{Fetched, FetchedPartition, ResponseRoom, TakeEnd};
+use super::fetches::{IDLE_BYTES, Outlook, PlannedFetch};
+use crate::caller::{AppCaller, Calling};
+use crate::partitions::by_leader;
+use crate::refusal::{checked, is_retriable};
+use crate::retries::next_attempt;
+
+type FetchOutcome = Result<(Vec<v1::CursorData>, Lease), Failure>;
+
+#[derive(Debug)]
+struct Position {
+    /// The offset after the last record that was taken.
+    offset: i64,
+    outlook: Outlook,
+    needed_bytes: usize,
+    /// Whether a response waits with its records.
+    is_fetched: bool,
+    /// Why its last fetch has failed, and when the next may begin.
+    obstacle: Option<(Failure, Instant)>,
+}
+
+pub(crate) struct Reader {
+    caller: AppCaller,
+    positions: BTreeMap<TopicPartition, Position>,
+    fetches: BTreeMap<NodeId, (PlannedFetch, Calling<(Vec<v1::CursorData>, Lease)>)>,
+    responses: VecDeque<Fetched>,
+    /// Whether a partition may lack its fetch.
+    is_changed: bool,
+    retry_at: Option<Instant>,
+    /// Rotates the partitions of a fetch, because the first one may fill it.
+    turn: u64,
+}
+
+fn rotate<T>(items: &mut [T], turn: u64) {
+    items.rotate_left(usize::try_from(turn % items.len().max(1) as u64).unwrap_or(0));
+}
+
+impl Reader {
+    pub(crate) fn new(caller: AppCaller) -> Self {
+        Self {
+            turn: caller.random() >> 1,
+            caller,
+            positions: BTreeMap::new(),
+            fetches: BTreeMap::new(),
+            responses: VecDeque::new(),
+            is_changed: false,
+            retry_at: None,
+        }
+    }
+
+    /// An offset outside of the log stands for its start.
+    pub(crate) fn add(&mut self, at: TopicPartition, offset: i64) {
+        self.remove(at);
+        let outlook = Outlook::Behind;
+        let position =
+            Position { offset, outlook, needed_bytes: 0, is_fetched: false, obstacle: None };
+        self.positions.insert(at, position);
+    }
+
+    /// Returns the partition's position.
+    pub(crate) fn remove(&mut self, at: TopicPartition) -> Option<i64> {
+        self.is_changed = true;
+        self.responses.iter_mut().for_each(|response| response.remove(at));
+        self.responses.retain(|response| response.partitions().next().is_some());
+        self.positions.remove(&at).map(|position| position.offset)
+    }
+
+    pub(crate) fn position(&self, at: TopicPartition) -> Option<i64> {
+        self.positions.get(&at).map(|position| position.offset)
+    }
+
+    pub(crate) fn has_batches(&self) -> bool {
+        !self.responses.is_empty()
+    }
+
+    /// Whether each partition is known to be at its end, or its leader's response waits here.
+    pub(super) fn has_heard_all(&self) -> bool {
+        let unheard = self.positions.iter().filter(|(_, position)| {
+            !position.is_fetched
+                && (position.outlook == Outlook::Behind || position.obstacle.is_some())
+        });
+        let leaders = by_leader(&self.caller, unheard.map(|(at, _)| *at));
+        leaders.keys().all(|leader| self.has_response_of(*leader))
+    }
+
+    /// Returns why some partition cannot be read now.
+    pub(super) fn obstacle(&self) -> Option<&Failure> {
+        self.positions.values().find_map(|position| Some(&position.obstacle.as_ref()?.0))
+    }
+
+    /// Gives each leader the same chance to come first, and not the fastest one.
+    pub(super) fn shuffle_responses(&mut self) {
+        rotate(self.responses.make_contiguous(), self.caller.random());
+    }
+
+    /// Frees the memory of all batches that were not taken. They are fetched again.
+    pub(crate) fn discard(&mut self) {
+        while let Some(response) = self.responses.pop_front() {
+            self.fetch_again(&response);
+        }
+    }
+
+    fn fetch_again(&mut self, response: &Fetched) {
+        self.is_changed = true;
+        for at in response.partitions() {
+            if let Some(position) = self.positions.get_mut(&at) {
+                position.is_fetched = false;
+                position.outlook = Outlook::Behind;
+            }
+        }
+    }
+
+    /// Takes the next records. There may be none, although there were batches.
+    pub(crate) fn take(
+        &mut self,
+        mut room: ResponseRoom,
+    ) -> Result<Vec<(TopicPartition, PlainRecord)>, Failure> {
+        let mut taken = Vec::new();
+        while let Some(mut response) = self.responses.pop_front() {
+            let first = response.partitions().next();
+            let Some((at, position)) =
+                first.and_then(|at| Some((at, self.positions.get_mut(&at)?)))
+            else {
+                self.is_changed = true;
+                continue;
+            };
+            match response.take(&mut position.offset, &mut room, &mut taken) {
+                TakeEnd::Finished(next_offset) => {
+                    position.offset = position.offset.max(next_offset);
+                    position.is_fetched = false;
+                    response.remove(at);
+                    self.responses.push_front(response);
+                }
+                TakeEnd::NoMemory(bytes) => {
+                    position.needed_bytes = position.needed_bytes.max(bytes);
+                    self.fetch_again(&response);
+                }
+                TakeEnd::Unreadable(failure) if taken.is_empty() => return Err(failure),
+                TakeEnd::NoRoom | TakeEnd::Unreadable(_) => {
+                    self.responses.push_front(response);
+                    break;
+                }
+            }
+        }
+        Ok(taken)
+    }
+
+    /// Resolves when a fetch has ended, or a failed one is due again. Cancelling it loses nothing.
+    pub(crate) async fn fetch(&mut self) -> Result<(), Failure> {
+        if std::mem::take(&mut self.is_changed) {
+            self.start_fetches();
+        }
+        let fetches = &mut self.fetches;
+        let ended = poll_fn(|cx| {
+            let mut polled = fetches.iter_mut().map(|(leader, (_, calling))| {
+                calling.poll_unpin(cx).map(|outcome| (*leader, outcome))
+            });
+            polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
+        });
+        let ended = tokio::select! {
+            biased;
+            ended = ended => Some(ended),
+            Some(()) = OptionFuture::from(self.retry_at.map(sleep_until)) => None,
+        };
+        self.is_changed = true;
+        ended.map_or(Ok(()), |(leader, outcome)| self.note_outcome(leader, outcome))
+    }
+
+    fn has_response_of(&self, leader: NodeId) -> bool {
+        self.responses.iter().any(|response| response.leader == leader)
+    }
+
+    fn start_fetches(&mut self) {
+        let now = Instant::now();
+        let due = |position: &Position| position.obstacle.as_ref().map_or(now, |(_, due)| *due);
+        self.retry_at = self.positions.values().map(due).filter(|due| *due > now).min();
+        let free = self
+            .positions
+            .iter()
+            .filter(|(_, position)| !position.is_fetched && due(position) <= now);
+        for (leader, partitions) in by_leader(&self.caller, free.map(|(at, _)| *at)) {
+            let mut planned = self.plan(partitions);
+            let is_covered = self.fetches.get(&leader).is_some_and(|(sent, _)| {
+                let sent: BTreeMap<_, _> = sent.positions.iter().copied().collect();
+                planned.positions.iter().all(|(at, offset)| sent.get(at) == Some(offset))
+            });
+            if !is_covered && !self.has_response_of(leader) {
+                self.turn += 1;
+                rotate(&mut planned.positions, self.turn);
+                let calling = planned.send(&self.caller, leader);
+                self.fetches.insert(leader, (planned, calling));
+            }
+        }
+    }
+
+    fn plan(&self, partitions: Vec<TopicPartition>) -> PlannedFetch {
+        let mut planned =
+            PlannedFetch { positions: Vec::new(), outlook: Outlook::Idle, needed_bytes: 0 };
+        for at in partitions {
+            let position = &self.positions[&at];
+            planned.positions.push((at, position.offset));
+            planned.outlook = planned.outlook.max(position.outlook);
+            planned.needed_bytes = planned.needed_bytes.max(position.needed_bytes);
+        }
+        planned
+    }
+
+    fn note_outcome(&mut self, leader: NodeId, outcome: FetchOutcome) -> Result<(), Failure> {
+        let Some((sent, _)) = self.fetches.remove(&leader) else { return Ok(()) };
+        let (answers, lease): (Vec<_>, _) = match outcome {
+            Ok((data, lease)) => {
+                (data.into_iter().map(|data| (data.cursor, Ok(data))).collect(), lease)
+            }
+            Err(failure) => {
+                let failed =
+                    (0..).zip(&sent.positions).map(|(cursor, _)| (cursor, Err(failure.clone())));
+                (failed.collect(), self.caller.lease())
+            }
+        };
+        let mut partitions = VecDeque::new();
+        for (cursor, answer) in answers {
+            let asked = usize::try_from(cursor).ok().and_then(|index| sent.positions.get(index));
+            // The partition may have been removed or moved, or another leader has answered.
+            if let Some((at, offset)) = asked
+                && let Some(position) = self.positions.get_mut(at)
+                && position.offset == *offset
+                && !position.is_fetched
+            {
+                partitions.extend(position.note_answer(*at, answer)?);
+            }
+        }
+        if !partitions.is_empty() {
+            self.responses.push_back(Fetched::new(leader, partitions, lease, sent.needed_bytes));
+        }
+        Ok(())
+    }
+}
+
+impl Position {
+    fn note_answer(
+        &mut self,
+        at: TopicPartition,
+        answer: Result<v1::CursorData, Failure>,
+    ) -> Result<Option<FetchedPartition>, Failure> {
+        self.obstacle = None;
+        self.outlook = Outlook::Behind;
+        let data = answer.and_then(|mut data| checked(data.failure.take()).map(|()| data));
+        let data = match data {
+            Ok(data) => data,
+            Err(failure) => return self.note_failure(failure).map(|()| None),
+        };
+        let next_offset = data.next_offset.unwrap_or(self.offset);
+        if next_offset >= data.last_stable_offset {
+            let is_flowing = data.batches.len() > IDLE_BYTES / 2;
+            self.outlook = if is_flowing { Outlook::Flowing } else { Outlook::Idle };
+        }
+        if data.batches.is_empty() {
+            self.offset = self.offset.max(next_offset);
+            if self.outlook == Outlook::Idle {
+                self.needed_bytes = 0;
+            }
+            return Ok(None);
+        }
+        self.is_fetched = true;
+        Ok(Some(FetchedPartition { at, batches: data.batches, next_offset }))
+    }
+
+    fn note_failure(&mut self, failure: Failure) -> Result<(), Failure> {
+        match (failure.code, failure.log_start_offset, failure.limit) {
+            (FailureCode::OffsetOutOfRange, Some(log_start), _) => self.offset = log_start,
+            (FailureCode::FetchLimitTooSmall, _, Some(needed)) => {
+                self.needed_bytes = self.needed_bytes.max(usize::try_from(needed).unwrap_or(0));
+            }
+            _ if is_retriable(&failure) => {
+                let due = next_attempt(&failure);
+                self.obstacle = Some((failure, due));
+            }
+            _ => return Err(failure),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,114 @@
+//! Counts a node's streams and waiting calls, and lets a node that stops wait for its streams.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use waymark_node_broker::access::Login;
+use waymark_node_config::AppsSection;
+use waymark_proto::failure::{Failure, FailureCode};
+
+use crate::retries::PATIENCE;
+
+#[derive(Debug)]
+pub(crate) struct Streams {
+    most: usize,
+    counts: Mutex<StreamCounts>,
+    /// How long a stream that must end waits for acknowledgements.
+    pub(crate) drain_time: Duration,
+    pub(crate) stopping: CancellationToken,
+    /// The streams that have yet to leave their groups.
+    pub(crate) members: TaskTracker,
+}
+
+#[derive(Debug, Default)]
+struct StreamCounts {
+    total: usize,
+    by_principal: BTreeMap<Arc<str>, usize>,
+}
+
+/// One counted stream or waiting call.
+#[derive(Debug)]
+pub(crate) struct StreamPermit {
+    streams: Arc<Streams>,
+    principal: Arc<str>,
+}
+
+impl Streams {
+    pub(crate) fn new(settings: &AppsSection, stopping: CancellationToken) -> Self {
+        Self {
+            most: settings.max_streams as usize,
+            counts: Mutex::default(),
+            drain_time: settings.drain,
+            stopping,
+            members: TaskTracker::new(),
+        }
+    }
+
+    pub(crate) fn admit(self: &Arc<Self>, login: &Login) -> Result<StreamPermit, Failure> {
+        let principal = Arc::clone(login.principal());
+        let mut counts = self.counts.lock();
+        let own = counts.by_principal.get(&principal).copied().unwrap_or(0);
+        let refuse = |whose: String| {
+            let why = format!("{whose}: close some, or raise that setting");
+            Err(Failure::new(FailureCode::Overloaded, why))
+        };
+        if counts.total >= self.most {
+            let total = counts.total;
+            return refuse(format!(
+                "this node has {total} streams and waiting calls, which is apps.max_streams"
+            ));
+        }
+        if own >= self.most / 2 && !login.is_anonymous() {
+            return refuse(format!(
+                "{principal} has {own} streams and waiting calls here, half of apps.max_streams"
+            ));
+        }
+        counts.total += 1;
+        counts.by_principal.insert(Arc::clone(&principal), own + 1);
+        Ok(StreamPermit { streams: Arc::clone(self), principal })
+    }
+
+    pub(crate) async fn drain(&self) {
+        self.stopping.cancel();
+        self.members.close();
+        if timeout(self.drain_time + PATIENCE, self.members.wait()).await.is_err() {
+            let streams = self.members.len();
+            tracing::warn!(streams, "stopping before all applications have left their groups");
+        }
+    }
+}
+
+impl Drop for StreamPermit {
+    fn drop(&mut self) {
+        let mut counts = self.streams.counts.lock();
+        counts.total -= 1;
+        match counts.by_principal.get_mut(&self.principal) {
+            Some(own) if *own > 1 => *own -= 1,
+            _ => drop(counts.by_principal.remove(&self.principal)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_gets_half_of_the_streams_and_an_ended_one_makes_room() {
+        let settings = AppsSection { max_streams: 4, ..AppsSection::default() };
+        let streams = Arc::new(Streams::new(&settings, CancellationToken::new()));
+        let ann = Login::vouched_for("User:ann");
+        let mut of_ann = vec![streams.admit(&ann).unwrap(), streams.admit(&ann).unwrap()];
+        assert!(streams.admit(&ann).unwrap_err().message.contains("User:ann has 2"));
+        of_ann.pop();
+        let others = [(); 3].map(|()| streams.admit(&Login::default()).unwrap());
+        assert_eq!(streams.admit(&ann).unwrap_err().code, FailureCode::Overloaded);
+        drop((of_ann, others));
+        assert!(streams.counts.lock().by_principal.is_empty());
+    }
+}

@@ -1,0 +1,228 @@
+//! The partitions of a member. Each has a position, its first unacknowledged offset, which is all
+//! that may be committed. Never calls the coordinator.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tokio::time::Instant;
+use waymark_node_base::mutants;
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::TopicPartition;
+use waymark_proto::v1;
+
+use crate::opaque::id_bytes;
+use crate::partitions::{check_partitions, partition_in, topic_ref};
+use crate::reading::Reader;
+
+/// What a member does with a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// It begins at the end, which must be committed before the first delivery.
+    Starting,
+    Reading,
+    /// It awaits the last acknowledgements. The coordinator may still take the revocation back.
+    Revoked,
+    /// A message that gives it up has been sent, and may have arrived.
+    Released,
+}
+
+#[derive(Debug)]
+pub(super) struct AssignedPartition {
+    pub(super) topic: String,
+    pub(super) fencing_epoch: i64,
+    /// The group's offset once all deliveries so far are committed.
+    pub(super) preceding: Option<i64>,
+    phase: Phase,
+    /// The offset at which reading goes on, while the reader does not have the partition.
+    paused_at: i64,
+    /// The position that needs no commit.
+    committed: Option<i64>,
+    /// By offset, with the time of the delivery.
+    unacknowledged: BTreeMap<i64, Instant>,
+}
+
+/// An offset to commit.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Progress {
+    at: TopicPartition,
+    fencing_epoch: i64,
+    offset: i64,
+}
+
+impl From<&Progress> for v1::OffsetCommit {
+    fn from(progress: &Progress) -> Self {
+        Self {
+            topic: topic_ref(progress.at.topic),
+            partition: Some(progress.at.partition.0),
+            offset: Some(progress.offset),
+            fencing_epoch: Some(progress.fencing_epoch),
+            ..Self::default()
+        }
+    }
+}
+
+pub(super) struct Assigned {
+    pub(super) reader: Reader,
+    partitions: BTreeMap<TopicPartition, AssignedPartition>,
+    /// The number of unacknowledged records in all of them.
+    outstanding: usize,
+    /// The caller commits, and not the node.
+    is_atomic: bool,
+    /// Where partitions without an offset begin, if not at their start.
+    first_offsets: BTreeMap<TopicPartition, i64>,
+}
+
+impl Assigned {
+    pub(super) fn new(
+        reader: Reader,
+        is_atomic: bool,
+        first_offsets: BTreeMap<TopicPartition, i64>,
+    ) -> Self {
+        Self { reader, partitions: BTreeMap::new(), outstanding: 0, is_atomic, first_offsets }
+    }
+
+    pub(super) fn outstanding(&self) -> usize {
+        self.outstanding
+    }
+
+    /// Returns the time of the oldest delivery that is unacknowledged.
+    pub(super) fn oldest_delivery(&self) -> Option<Instant> {
+        let firsts = self.partitions.values().filter_map(|own| own.unacknowledged.values().next());
+        firsts.min().copied()
+    }
+
+    /// Notes a record that the reader has given. Returns its partition as it was before.
+    pub(super) fn note_delivered<T>(
+        &mut self,
+        at: TopicPartition,
+        offset: i64,
+        describe: impl FnOnce(&AssignedPartition) -> T,
+    ) -> Option<T> {
+        let own = self.partitions.get_mut(&at)?;
+        let described = describe(own);
+        own.preceding = Some(offset.saturating_add(1));
+        self.outstanding +=
+            usize::from(own.unacknowledged.insert(offset, Instant::now()).is_none());
+        Some(described)
+    }
+
+    /// Returns whether the record was unacknowledged.
+    pub(super) fn acknowledge(
+        &mut self,
+        at: TopicPartition,
+        fencing_epoch: i64,
+        offset: i64,
+    ) -> bool {
+        let own = self.partitions.get_mut(&at).filter(|own| own.fencing_epoch == fencing_epoch);
+        let is_new = own.is_some_and(|own| own.unacknowledged.remove(&offset).is_some());
+        self.outstanding -= usize::from(is_new);
+        is_new
+    }
+
+    /// Takes on the answer to a heartbeat that has released all partitions which were ready.
+    pub(super) fn follow(&mut self, update: v1::CoordinatorUpdate) -> Result<(), Failure> {
+        let Some(assignment) = update.assignment else { return Ok(()) };
+        check_partitions(assignment.partitions.len())?;
+        let revoked = update.revoke.iter();
+        let revoked: BTreeSet<_> =
+            revoked.filter_map(|revoke| partition_in(&revoke.topic_id, revoke.partition)).collect();
+        let mut before = std::mem::take(&mut self.partitions);
+        for given in assignment.partitions {
+            let Some(at) = partition_in(&given.topic_id, given.partition) else { continue };
+            let known = before.remove(&at).filter(|own| {
+                own.fencing_epoch == given.fencing_epoch && own.phase != Phase::Released
+            });
+            let mut own = known.unwrap_or_else(|| self.begin(at, given));
+            match (own.phase, revoked.contains(&at)) {
+                (Phase::Reading | Phase::Starting, true) => {
+                    own.paused_at = self.reader.remove(at).unwrap_or(own.paused_at);
+                    own.phase = Phase::Revoked;
+                }
+                (Phase::Revoked, false) => own.resume(at, &mut self.reader),
+                _ => {}
+            }
+            self.partitions.insert(at, own);
+        }
+        for at in before.into_keys() {
+            self.reader.remove(at);
+        }
+        self.outstanding = self.partitions.values().map(|own| own.unacknowledged.len()).sum();
+        Ok(())
+    }
+
+    fn begin(&mut self, at: TopicPartition, given: v1::AssignedPartition) -> AssignedPartition {
+        self.reader.remove(at);
+        let at_end = self.first_offsets.remove(&at).filter(|_| given.committed_offset.is_none());
+        let start = given.committed_offset.or(at_end).unwrap_or(0);
+        let mut own = AssignedPartition {
+            topic: given.topic,
+            fencing_epoch: given.fencing_epoch,
+            preceding: given.committed_offset,
+            phase: Phase::Starting,
+            paused_at: start,
+            committed: at_end.is_none().then_some(start),
+            unacknowledged: BTreeMap::new(),
+        };
+        own.resume(at, &mut self.reader);
+        own
+    }
+
+    /// Whether a revoked partition has all its acknowledgements.
+    pub(super) fn can_release(&self) -> bool {
+        let is_done =
+            |own: &AssignedPartition| own.phase == Phase::Revoked && own.unacknowledged.is_empty();
+        self.partitions.values().any(is_done)
+    }
+
+    /// Gives those up for good. Returns the others, and the final offsets.
+    pub(super) fn release(&mut self) -> (Vec<v1::OwnedPartition>, Vec<Progress>) {
+        let mut owned = Vec::new();
+        for (at, own) in &mut self.partitions {
+            if own.phase == Phase::Revoked && own.unacknowledged.is_empty() {
+                own.phase = Phase::Released;
+            }
+            owned.extend((own.phase != Phase::Released).then(|| v1::OwnedPartition {
+                topic_id: id_bytes(at.topic),
+                partition: Some(at.partition.0),
+                fencing_epoch: own.fencing_epoch,
+            }));
+        }
+        let mut offsets = self.uncommitted();
+        offsets.retain(|progress| self.partitions[&progress.at].phase == Phase::Released);
+        (owned, offsets)
+    }
+
+    /// Returns the positions that have moved since their last commit.
+    pub(super) fn uncommitted(&self) -> Vec<Progress> {
+        if self.is_atomic && !mutants::planted!("atomic-stream-commits") {
+            return Vec::new();
+        }
+        let progress = self.partitions.iter().filter_map(|(at, own)| {
+            let next = self.reader.position(*at).unwrap_or(own.paused_at);
+            let first_open = own.unacknowledged.keys().next().copied();
+            let first_open = first_open.filter(|_| !mutants::planted!("highest-ack-is-committed"));
+            let offset = first_open.unwrap_or(next);
+            let progress = Progress { at: *at, fencing_epoch: own.fencing_epoch, offset };
+            (own.committed != Some(offset)).then_some(progress)
+        });
+        progress.collect()
+    }
+
+    pub(super) fn note_committed(&mut self, progress: Progress) {
+        let own = self.partitions.get_mut(&progress.at);
+        if let Some(own) = own.filter(|own| own.fencing_epoch == progress.fencing_epoch) {
+            own.committed = Some(progress.offset);
+            if own.phase == Phase::Starting {
+                own.resume(progress.at, &mut self.reader);
+            }
+        }
+    }
+}
+
+impl AssignedPartition {
+    fn resume(&mut self, at: TopicPartition, reader: &mut Reader) {
+        self.phase = if self.committed.is_some() { Phase::Reading } else { Phase::Starting };
+        if self.phase == Phase::Reading {
+            reader.add(at, self.paused_at);
+        }
+    }
+}

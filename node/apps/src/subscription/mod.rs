@@ -1,0 +1,17 @@
+//! Serves a stream of `Subscribe` as one member of a consumer group (G5).
+//!
+//! | file | owns |
+//! |---|---|
+//! | `window` | how many records may be unacknowledged |
+//! | `assigned` | the member's partitions, their unacknowledged records and their positions |
+//! | `latest` | where a new group begins with `from_latest` |
+//! | `member` | the calls to the coordinator, one at a time |
+//! | `stream` | the loop that joins these with the caller's messages |
+
+mod assigned;
+mod latest;
+mod member;
+mod stream;
+mod window;
+
+pub(crate) use self::stream::subscribe;

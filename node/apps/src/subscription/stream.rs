@@ -1,0 +1,249 @@
+//! The loop of a subscription. No step of it waits for the caller, so heartbeats and commits go on
+//! while the caller stalls. However it ends, the member commits and leaves.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::FutureExt as _;
+use tokio::time::{Instant, sleep_until};
+use tonic::Streaming;
+use waymark_node_broker::access::{Operation, Resource};
+use waymark_node_broker::limits::group_id;
+use waymark_node_budget::POLL_CHECK;
+use waymark_node_grpc::{MessageSender, log_record};
+use waymark_proto::batch::PlainRecord;
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::TopicPartition;
+use waymark_proto::v1;
+
+use super::assigned::Assigned;
+use super::latest::start_at_end;
+use super::member::Member;
+use super::window::Window;
+use crate::caller::AppCaller;
+use crate::delivery_stream::{
+    DeliveryStream, Drain, MOST_IN_WINDOW, PROCESSING_TIME, RESPONSE_BYTES, StreamStart,
+    settings_repeated, unread, until_drain,
+};
+use crate::opaque::{Opaque as _, RecordAck, id_bytes};
+use crate::partitions::topics_to_read;
+use crate::reading::{Reader, ResponseRoom};
+use crate::refusal::{invalid, unavailable, up_to};
+
+pub(crate) fn subscribe(
+    caller: AppCaller,
+    requests: Streaming<v1::SubscribeRequest>,
+    out: MessageSender,
+) -> Result<(), Failure> {
+    DeliveryStream::open(caller, out, requests, |start, out| serve(start, out).boxed())
+}
+
+async fn serve(
+    start: StreamStart<v1::SubscribeRequest>,
+    out: &mut DeliveryStream,
+) -> Result<(), Failure> {
+    let StreamStart { caller, first, mut requests, permit: _permit } = start;
+    let mut subscription = Subscription::new(caller, first).await?;
+    let ended = subscription.run(&mut requests, out).await;
+    // Acknowledgements may have arrived just before a break.
+    while let Some(Ok(Some(request))) = requests.message().now_or_never() {
+        let _or_it_counts_for_nothing = subscription.note_request(&request);
+    }
+    let Subscription { member, assigned, .. } = &mut subscription;
+    assigned.reader.discard();
+    let left = member.leave(assigned).await;
+    ended.and(left)
+}
+
+struct Subscription {
+    caller: AppCaller,
+    member: Member,
+    assigned: Assigned,
+    window: Window,
+    is_atomic: bool,
+    drain: Option<Drain>,
+    /// Its batches were dropped for others, so it fetches none until it can deliver them.
+    has_discarded: bool,
+    memory_check_at: Instant,
+}
+
+impl Subscription {
+    async fn new(caller: AppCaller, first: v1::SubscribeRequest) -> Result<Self, Failure> {
+        let v1::SubscribeRequest { group, topics, window, from_latest, atomic, .. } = first;
+        if group.is_empty() {
+            return Err(invalid("group is missing: name it in the stream's first message"));
+        }
+        group_id(&group)?;
+        if atomic && from_latest {
+            return Err(invalid(
+                "an atomic subscription commits nothing, so it cannot begin at the end: reset the \
+                 group instead of from_latest",
+            ));
+        }
+        let window = Window::new(up_to("window", window, MOST_IN_WINDOW)?);
+        caller.guard().check(Operation::Read, Resource::group(&group))?;
+        let topics = topics_to_read(&caller, topics).await?;
+        let mut first_offsets = BTreeMap::new();
+        for topic in topics.iter().filter(|_| from_latest) {
+            first_offsets.extend(start_at_end(&caller, &group, topic).await?);
+        }
+        let names = topics.into_iter().map(|topic| topic.name).collect();
+        Ok(Self {
+            member: Member::new(caller.clone(), group, names),
+            assigned: Assigned::new(Reader::new(caller.clone()), atomic, first_offsets),
+            caller,
+            window,
+            is_atomic: atomic,
+            drain: None,
+            has_discarded: false,
+            memory_check_at: Instant::now(),
+        })
+    }
+
+    /// Returns `Ok` if the caller has closed its side, or is gone.
+    async fn run(
+        &mut self,
+        requests: &mut Streaming<v1::SubscribeRequest>,
+        out: &mut DeliveryStream,
+    ) -> Result<(), Failure> {
+        let mut draining = until_drain(&self.caller);
+        loop {
+            self.check_end()?;
+            self.member.start_due_call(&mut self.assigned);
+            let has_room = self.room() > 0;
+            let has_batches = self.assigned.reader.has_batches();
+            let sends = (has_room && has_batches) || out.is_keepalive_due();
+            self.has_discarded &= !has_room;
+            let fetches = self.drain.is_none() && !self.has_discarded;
+            let wake_at = self.next_due(out);
+            tokio::select! {
+                biased;
+                Some(answer) = self.member.answer() => {
+                    self.member.note_answer(answer, &mut self.assigned)?;
+                    self.member.epoch.inspect(|_| out.note_joined());
+                }
+                drain = &mut draining, if self.drain.is_none() => {
+                    self.assigned.reader.discard();
+                    self.drain = Some(drain);
+                }
+                request = requests.message() => match request.map_err(|status| unread(&status))? {
+                    Some(request) => self.note_request(&request)?,
+                    None => return Ok(()),
+                },
+                () = out.until_broken() => return Ok(()),
+                () = out.until_room(), if sends => self.send(out).await?,
+                fetched = self.assigned.reader.fetch(), if fetches => fetched?,
+                () = sleep_until(wake_at) => self.give_way(),
+            }
+        }
+    }
+
+    fn room(&self) -> usize {
+        let size = if self.drain.is_some() { 0 } else { self.window.size() };
+        size.saturating_sub(self.assigned.outstanding())
+    }
+
+    fn check_end(&self) -> Result<(), Failure> {
+        self.member.check_session()?;
+        let now = Instant::now();
+        if let Some(Drain { until, cause }) = &self.drain
+            && (self.assigned.outstanding() == 0 || *until <= now)
+        {
+            return Err(cause.clone());
+        }
+        // Heartbeats wake the loop often enough for this.
+        if self.assigned.oldest_delivery().is_some_and(|time| time + PROCESSING_TIME <= now) {
+            return Err(unavailable(
+                "a record was not acknowledged within five minutes, so its group gets it again: \
+                 acknowledge every record",
+            ));
+        }
+        Ok(())
+    }
+
+    fn next_due(&self, out: &DeliveryStream) -> Instant {
+        let others = [
+            out.next_keepalive(),
+            self.drain.as_ref().map(|drain| drain.until),
+            self.assigned.reader.has_batches().then_some(self.memory_check_at),
+        ];
+        others.into_iter().flatten().fold(self.member.next_due(), Instant::min)
+    }
+
+    /// Drops the batches that wait for a slow caller, if others wait for their memory.
+    fn give_way(&mut self) {
+        self.memory_check_at = Instant::now() + POLL_CHECK;
+        if self.assigned.reader.has_batches() && self.caller.delegate.account.holds_others_up() {
+            self.assigned.reader.discard();
+            self.has_discarded = true;
+        }
+    }
+
+    fn note_request(&mut self, request: &v1::SubscribeRequest) -> Result<(), Failure> {
+        let v1::SubscribeRequest { group, topics, window, from_latest, atomic, acks } = request;
+        if !group.is_empty() || !topics.is_empty() || *window != 0 || *from_latest || *atomic {
+            return Err(settings_repeated());
+        }
+        let mut count = 0;
+        for text in acks {
+            let ack: RecordAck = self.caller.parse(text)?;
+            let at = RecordAck::partition(&ack.topic_id, ack.partition)?;
+            let is_own = ack.member == self.member.number;
+            count +=
+                usize::from(is_own && self.assigned.acknowledge(at, ack.fencing_epoch, ack.offset));
+        }
+        if count > 0 {
+            self.window.note_acknowledged(count);
+            self.member.note_progress(&self.assigned);
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, out: &mut DeliveryStream) -> Result<(), Failure> {
+        let mut lease = self.caller.lease();
+        let mut records = Vec::new();
+        // The first message is empty.
+        if !out.is_keepalive_due() {
+            let _turn = self.caller.delegate.codec_turn().await;
+            // The node may have stood still since the loop has looked.
+            self.member.check_session()?;
+            let room = ResponseRoom { records: self.room(), bytes: lease.plan(0, RESPONSE_BYTES) };
+            let taken = self.assigned.reader.take(room)?;
+            records.extend(taken.into_iter().filter_map(|(at, record)| self.delivery(at, record)));
+            if records.is_empty() {
+                return Ok(());
+            }
+        }
+        // A slow caller could otherwise read on for long after it has lost the right.
+        for topic in BTreeSet::from_iter(records.iter().map(|delivery| &delivery.topic)) {
+            self.caller.guard().check(Operation::Read, Resource::topic(topic))?;
+        }
+        out.send(v1::Deliveries { records, ..Default::default() }, lease).await;
+        Ok(())
+    }
+
+    fn delivery(&mut self, at: TopicPartition, record: PlainRecord) -> Option<v1::Delivery> {
+        let mut ack = RecordAck {
+            topic_id: id_bytes(at.topic),
+            partition: at.partition.0,
+            offset: record.offset,
+            member: self.member.number,
+            ..RecordAck::default()
+        };
+        let topic = self.assigned.note_delivered(at, record.offset, |own| {
+            ack.fencing_epoch = own.fencing_epoch;
+            if self.is_atomic {
+                ack.group.clone_from(&self.member.group);
+                ack.member_epoch = self.member.epoch.unwrap_or(0);
+                ack.preceding = own.preceding;
+            }
+            own.topic.clone()
+        })?;
+        Some(v1::Delivery {
+            topic,
+            partition: at.partition.0,
+            record: Some(log_record(record)),
+            ack_id: self.caller.text(&ack),
+            delivery_count: 0,
+        })
+    }
+}

@@ -1,0 +1,62 @@
+//! Limits a stream's unacknowledged records. By default the limit follows the caller's speed, so
+//! that a slow program holds little and still finishes it within a drain.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use waymark_node_base::mutants;
+
+use crate::delivery_stream::MOST_IN_WINDOW;
+
+/// The default window is the work that the caller has done in this time.
+const SPAN: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct Window {
+    /// 0 if the caller has chosen none.
+    fixed: usize,
+    /// The times of the latest acknowledgements.
+    acknowledged: VecDeque<Instant>,
+}
+
+impl Window {
+    pub(super) fn new(fixed: usize) -> Self {
+        Self { fixed, acknowledged: VecDeque::new() }
+    }
+
+    pub(super) fn note_acknowledged(&mut self, count: usize) {
+        self.acknowledged.extend(std::iter::repeat_n(Instant::now(), count));
+        self.acknowledged.drain(..self.acknowledged.len().saturating_sub(MOST_IN_WINDOW));
+    }
+
+    pub(super) fn size(&self) -> usize {
+        if self.fixed > 0 {
+            return self.fixed;
+        }
+        if mutants::planted!("slow-reader-gets-the-full-window") {
+            return MOST_IN_WINDOW;
+        }
+        let now = Instant::now();
+        let old = self.acknowledged.partition_point(|time| *time + SPAN <= now);
+        (self.acknowledged.len() - old).max(1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_window_begins_at_one_and_follows_the_acknowledgements_of_two_seconds() {
+        let mut window = Window::new(0);
+        assert_eq!(window.size(), 1);
+        window.note_acknowledged(5_000);
+        tokio::time::advance(SPAN / 2).await;
+        window.note_acknowledged(3);
+        assert_eq!(window.size(), MOST_IN_WINDOW);
+        tokio::time::advance(SPAN / 2).await;
+        mutants::holds_unless("slow-reader-gets-the-full-window", || window.size() == 3);
+        assert_eq!(Window::new(7).size(), 7);
+    }
+}
