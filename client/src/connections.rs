@@ -62,6 +62,8 @@ pub(crate) struct Connections {
     channels: Mutex<HashMap<(Arc<str>, Carries), Dialled>>,
     /// The cluster that has answered first. Every later call names it.
     cluster: OnceLock<AsciiMetadataValue>,
+    /// If set, the only address that is dialled. Its node relays the calls that are for another.
+    relay: OnceLock<Arc<str>>,
     /// Addresses to which bulk streams and group sessions cannot connect.
     unreachable: Arc<Unreachable>,
 }
@@ -93,6 +95,7 @@ impl Connections {
             client_id: config.client_id.clone(),
             channels: Mutex::default(),
             cluster: OnceLock::new(),
+            relay: OnceLock::new(),
             unreachable: Arc::default(),
         }
     }
@@ -108,7 +111,16 @@ impl Connections {
         }
     }
 
+    pub(crate) fn relay_through(&self, address: Arc<str>) {
+        self.relay.get_or_init(|| address);
+    }
+
+    pub(crate) fn is_relayed(&self) -> bool {
+        self.relay.get().is_some()
+    }
+
     pub(crate) fn link(&self, address: &Arc<str>, carries: Carries) -> Result<NodeLink> {
+        let address = self.relay.get().unwrap_or(address);
         let key = (Arc::clone(address), carries);
         let mut channels = self.channels.lock();
         let open = channels.get(&key).filter(|open| !open.is_misdirected.load(Ordering::Relaxed));
@@ -142,8 +154,8 @@ impl Connections {
     /// Evicts an unresponsive channel, which may stay half-open until it is pinged. The next link
     /// of this kind opens a new connection; existing links keep the old one.
     pub(crate) fn abandon(&self, address: &Arc<str>, carries: Carries) {
-        let mut channels = self.channels.lock();
-        channels.remove(&(Arc::clone(address), carries));
+        let address = self.relay.get().unwrap_or(address);
+        self.channels.lock().remove(&(Arc::clone(address), carries));
     }
 
     fn headers(&self) -> MetadataMap {
@@ -158,6 +170,9 @@ impl Connections {
             if let Ok(value) = MetadataValue::try_from(value) {
                 headers.insert(name, value);
             }
+        }
+        if self.is_relayed() {
+            headers.insert("waymark-relay", MetadataValue::from_static("1"));
         }
         if let Some(cluster) = self.cluster.get() {
             headers.insert("waymark-cluster-id", cluster.clone());

@@ -150,6 +150,11 @@ impl Metadata {
         self.known.lock().nodes.get(&node).cloned()
     }
 
+    pub(crate) fn node_at(&self, address: &str) -> Option<i32> {
+        let known = self.known.lock();
+        known.nodes.iter().find(|(_, own)| ***own == *address).map(|(node, _)| *node)
+    }
+
     pub(crate) fn answered_by(&self) -> Arc<str> {
         Arc::clone(&self.known.lock().answered_by)
     }

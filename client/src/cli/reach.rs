@@ -1,5 +1,5 @@
-//! Warns when records are not delivered, because a node is unreachable at its advertised address or
-//! the cluster rejects writes. Never ends a command: both may be temporary.
+//! How `produce` and `consume` reach their nodes, and the warnings when one is unreachable at its
+//! advertised address or rejects writes. Neither ends a command: both may be temporary.
 
 use std::collections::{BTreeSet, HashSet};
 use std::mem::discriminant;
@@ -7,21 +7,41 @@ use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
 
+use super::exit::Failure;
 use crate::client::Client;
 use crate::producer::{Delay, Producer};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const RELAY_ADVICE: &str = ". If you reach the cluster through one forwarded port, add --relay";
 
-/// Reports each unreachable address once, until the handle is dropped.
-pub(super) fn warn_unreachable(client: &Client) -> AbortOnDropHandle<()> {
-    let client = client.clone();
+/// How a command reaches the leaders of its partitions.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(super) struct ReachArguments {
+    /// Connect only to the bootstrap address, and let its node relay to the others, as a forwarded
+    /// port or a load balancer needs
+    #[arg(long)]
+    relay: bool,
+}
+
+impl ReachArguments {
+    /// Then reports each unreachable address once, until the handle is dropped.
+    pub(super) async fn apply(self, client: &Client) -> Result<AbortOnDropHandle<()>, Failure> {
+        if self.relay {
+            client.relay_through_bootstrap().await?;
+        }
+        Ok(warn_unreachable(client.clone()))
+    }
+}
+
+fn warn_unreachable(client: Client) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
         let mut reported = BTreeSet::new();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             for sentence in client.unreachable_addresses() {
                 if !reported.contains(&sentence) {
-                    print_note!("{sentence}");
+                    let is_advertised = sentence.contains(" advertises ");
+                    print_note!("{sentence}{}", if is_advertised { RELAY_ADVICE } else { "" });
                     reported.insert(sentence);
                 }
             }

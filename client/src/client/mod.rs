@@ -108,6 +108,19 @@ impl Client {
         &self.shared.config
     }
 
+    /// Makes this client and its clones dial only the bootstrap address that has answered, such as
+    /// a forwarded port or a load balancer. The node there relays records and the sessions of groups
+    /// to their leaders, which costs one more hop. It must be of release 0.5.0 or later.
+    ///
+    /// # Errors
+    /// Fails if that node does not name the cluster's nodes within `request.timeout.ms`.
+    pub async fn relay_through_bootstrap(&self) -> Result<()> {
+        let ClientShared { bootstrap, preferred, connections, .. } = &*self.shared;
+        let answered = &bootstrap[preferred.load(Ordering::Relaxed) % bootstrap.len()];
+        connections.relay_through(Arc::clone(answered));
+        self.refresh().await
+    }
+
     /// Returns a message for each address that is needed to send or receive records and has been
     /// unreachable for seconds. If the address has never answered, the message names the node that
     /// advertised it. Empty in a healthy cluster and during leader changes.
@@ -146,7 +159,12 @@ impl Client {
 
     /// Returns a link for a group session.
     pub(crate) fn session_link(&self, address: &Arc<str>) -> Result<NodeLink> {
-        self.shared.connections.link(address, Carries::Session)
+        let ClientShared { connections, metadata, .. } = &*self.shared;
+        let link = connections.link(address, Carries::Session)?;
+        Ok(match metadata.node_at(address).filter(|_| connections.is_relayed()) {
+            Some(node) => link.only_to(node),
+            None => link,
+        })
     }
 
     /// Evicts a coordinator's connection, so that the next session reconnects.

@@ -7,6 +7,7 @@ use clap::{ArgGroup, Args};
 use super::super::exit::EXIT_CODES;
 use super::super::format::{Format, TOKENS};
 use super::super::offset_arg::{OFFSET_FORMS, OffsetArg};
+use super::super::reach::ReachArguments;
 use super::super::reading::{Condition, ShownAs};
 
 /// Prints records until it is stopped, until --count, or with --exit-at-end until the end as it was
@@ -87,6 +88,8 @@ pub struct ConsumeArguments {
     /// error
     #[arg(short, long)]
     pub(super) quiet: bool,
+    #[command(flatten)]
+    pub(super) reach: ReachArguments,
 }
 
 impl ConsumeArguments {

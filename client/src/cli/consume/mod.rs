@@ -21,7 +21,6 @@ pub(super) use partitions::partition_count;
 use super::Context;
 use super::exit::{Exit, Failure};
 use super::offset_arg::OffsetArg;
-use super::reach::warn_unreachable;
 use crate::client::Client;
 use crate::config::{ConsumerConfig, OffsetReset};
 use crate::consumer::Consumer;
@@ -37,7 +36,7 @@ pub(super) async fn run(
         return share::run(&arguments, group, context).await;
     }
     let (client, config) = context.global.connect_consumer(&arguments.settings()).await?;
-    let _warnings = warn_unreachable(&client);
+    let _warnings = arguments.reach.apply(&client).await?;
     if arguments.is_member() {
         return member::run(arguments, &client, config, context).await;
     }

@@ -11,7 +11,6 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
 use super::super::group::AUTO_OFFSET_RESET;
-use super::super::reach::warn_unreachable;
 use super::arguments::ConsumeArguments;
 use super::backlog::Backlog;
 use super::job_command::{JobCommand, JobEnd};
@@ -53,7 +52,7 @@ pub(super) async fn run(
         config.max_poll_records = 1;
         config.max_poll_interval = Duration::MAX;
     }
-    let _warnings = warn_unreachable(&client);
+    let _warnings = arguments.reach.apply(&client).await?;
     let admin = client.admin();
     let mut backlog = None;
     let mut note = None;

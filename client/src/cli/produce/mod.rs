@@ -23,7 +23,7 @@ use super::format::unescape;
 use super::global::key_value;
 use super::input::{RecordEnd, RecordInput};
 use super::measure::{ProduceTally, Summary};
-use super::reach::{reason, warn_delays, warn_unreachable};
+use super::reach::{ReachArguments, reason, warn_delays};
 use super::reading::{RecordEncoder, SchemaChoice};
 use crate::admin::words::count;
 use crate::error::Error;
@@ -94,6 +94,8 @@ pub struct ProduceArguments {
     /// Kafka's acks: which replicas have a record when it is acknowledged, all or 1
     #[arg(long, value_parser = ["all", "-1", "1", "0"], allow_hyphen_values = true)]
     acks: Option<String>,
+    #[command(flatten)]
+    reach: ReachArguments,
 }
 
 /// The format of the input.
@@ -213,7 +215,7 @@ pub(super) async fn run(
         Parting::Key(_) if !with_schema.value => config.max_record_bytes,
         _ => json::longest_line(config.max_record_bytes),
     };
-    let _warnings = warn_unreachable(&client);
+    let _warnings = arguments.reach.apply(&client).await?;
     let mut input = RecordInput::open(&arguments.file, end, longest)?;
     let producer = client.producer(config).await?;
     let _delays = warn_delays(&producer);
