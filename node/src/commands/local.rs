@@ -28,7 +28,7 @@ const DISK_MARKS: &str =
     "[store]\nmin_free_bytes = \"256 MiB\"\ncritical_free_bytes = \"128 MiB\"\n";
 /// Per-node settings. They are not inherited from the parent's environment, where they would
 /// describe a different node.
-const OWN: [&str; 17] = [
+const OWN: [&str; 18] = [
     "WAYMARK_TLS_DIR",
     "WAYMARK_LISTEN_KAFKA_LISTENERS",
     "WAYMARK_NODE_ID",
@@ -42,6 +42,7 @@ const OWN: [&str; 17] = [
     "WAYMARK_METRICS_ADDRESS",
     "WAYMARK_CONSOLE_ADDRESS",
     "WAYMARK_REGISTRY_ADDRESS",
+    "WAYMARK_APPS_HTTP_ADDRESS",
     "WAYMARK_CLUSTER_NODES",
     "WAYMARK_CLUSTER_SEEDS",
     "WAYMARK_CLUSTER_ID",
@@ -63,6 +64,8 @@ pub(super) struct LocalNode {
     pub(super) console: Option<String>,
     /// Address of the schema registry, if it has one.
     pub(super) registry: Option<String>,
+    /// Address for applications that speak HTTP, if it has one.
+    http: Option<String>,
     /// Address of the Kafka listener for passwords, if the node is secured.
     pub(super) sasl: Option<String>,
     pub(super) log: PathBuf,
@@ -76,9 +79,17 @@ impl LocalNode {
     }
 
     pub(super) fn registry_url(&self) -> Option<String> {
+        self.registry.as_deref().map(|address| self.url(address))
+    }
+
+    pub(super) fn http_url(&self) -> Option<String> {
+        self.http.as_deref().map(|address| self.url(address))
+    }
+
+    fn url(&self, address: &str) -> String {
         // Only a secured node has a port for SASL.
         let scheme = if self.sasl.is_some() { "https" } else { "http" };
-        self.registry.as_ref().map(|address| format!("{scheme}://{address}"))
+        format!("{scheme}://{address}")
     }
 
     pub(super) fn console_url(&self) -> Option<String> {
@@ -121,6 +132,7 @@ impl LocalCluster {
                 kafka: format!("127.0.0.1:{}", ports.kafka),
                 console: ports.console.map(|port| format!("127.0.0.1:{port}")),
                 registry: ports.registry.map(|port| format!("127.0.0.1:{port}")),
+                http: ports.http.map(|port| format!("127.0.0.1:{port}")),
                 sasl: ports.sasl.map(|port| format!("127.0.0.1:{port}")),
                 log: folder.join(format!("node-{id}.log")),
                 config: folder.join(format!("node-{id}.toml")),
@@ -298,7 +310,7 @@ fn settings(node: &LocalNode, nodes: &[LocalNode], data: &Path) -> String {
     let mut text = format!(
         "# Written at every start of the cluster; change a copy.\n[node]\nid = {}\ndata = {:?}\n\n[listen]\nclient = {:?}\n\
          peer = {:?}\nkafka = {:?}\n\n[broker]\nauto_create_topics = true\n\n{DISK_MARKS}\n[metrics]\naddress = {:?}\n\n\
-         [registry]\naddress = {:?}\n\n[console]\naddress = {:?}\n",
+         [registry]\naddress = {:?}\n\n[apps]\nhttp_address = {:?}\n\n[console]\naddress = {:?}\n",
         node.id,
         data.display().to_string(),
         node.client,
@@ -306,6 +318,7 @@ fn settings(node: &LocalNode, nodes: &[LocalNode], data: &Path) -> String {
         node.kafka,
         node.metrics,
         node.registry.as_deref().unwrap_or("off"),
+        node.http.as_deref().unwrap_or("off"),
         node.console.as_deref().unwrap_or("off")
     );
     for other in nodes {

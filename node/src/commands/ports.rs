@@ -21,6 +21,8 @@ const CONSOLE_PORTS: u16 = 300;
 const SASL_PORTS: u16 = 400;
 /// The usual port of a schema registry, used for the first node.
 const REGISTRY_PORT: u16 = 8081;
+/// The usual port for applications that speak HTTP, used for the first node.
+const HTTP_PORT: u16 = 8181;
 /// Kafka's default port, used for the first node.
 const KAFKA_PORT: u16 = 9092;
 /// The base port that stands for free ports.
@@ -37,6 +39,7 @@ pub(super) struct Ports {
     pub(super) kafka: u16,
     pub(super) console: Option<u16>,
     pub(super) registry: Option<u16>,
+    pub(super) http: Option<u16>,
     /// The Kafka listener for passwords, which only a secured node has.
     pub(super) sasl: Option<u16>,
 }
@@ -83,6 +86,7 @@ impl ReservedPorts {
                 kafka: preferred(Some(KAFKA_PORT + node))?,
                 console: Some(preferred(client.checked_add(CONSOLE_PORTS))?),
                 registry: Some(preferred(Some(REGISTRY_PORT + node))?),
+                http: Some(preferred(Some(HTTP_PORT + node))?),
                 sasl: is_secured.then(|| preferred(client.checked_add(SASL_PORTS))).transpose()?,
             };
             reserved.nodes.push(ports);
@@ -90,11 +94,11 @@ impl ReservedPorts {
         Ok(reserved)
     }
 
-    /// Reserves free ports for `count` nodes without a console and a registry.
+    /// Reserves free ports for `count` nodes without listeners of HTTP, except for metrics.
     pub(super) fn for_bare_nodes(count: u16) -> Result<Self, CommandFailure> {
         let mut reserved = Self::from_base(FREE, count, false)?;
         for ports in &mut reserved.nodes {
-            (ports.console, ports.registry) = (None, None);
+            *ports = Ports { console: None, registry: None, http: None, ..*ports };
         }
         Ok(reserved)
     }

@@ -31,6 +31,7 @@ use waymark_client::cli::{HostCommand, OutputFormat};
 
 pub(super) use self::apply::{ApplyOptions, apply_contents};
 pub(super) use self::file::read_contents;
+pub(super) use self::model::ClusterContents;
 
 const EXPORT_EXIT_CODES: &str =
     "Exit codes: 0 written, 1 failed, 2 wrong arguments, 3 no node answered";

@@ -1,10 +1,14 @@
 //! Configures and starts a development cluster, be it kept or temporary.
 
+use std::error::Error;
 use std::path::{Path, PathBuf};
+
+use waymark_client::cli::Exit;
 
 use super::temporary::TemporaryFolder;
 use super::{bucket, members, readiness};
 use crate::commands::CommandFailure;
+use crate::commands::contents::{ApplyOptions, ClusterContents, apply_contents};
 use crate::commands::local::LocalCluster;
 use crate::commands::ports::Ports;
 
@@ -18,6 +22,8 @@ pub(super) struct DevCluster {
     /// The folder of the administrator's certificate and settings, if the cluster is secured.
     pub(super) admin: Option<PathBuf>,
     pub(super) bucket: Option<PathBuf>,
+    /// What `--apply` asks for.
+    pub(super) contents: Option<ClusterContents>,
     is_temporary: bool,
 }
 
@@ -32,7 +38,14 @@ impl DevCluster {
         let local = LocalCluster::prepare(data, ports)?;
         bucket.as_deref().map(|folder| bucket::configure(&local, folder)).transpose()?;
         let admin = is_secured.then(|| local.secure(&data.join(CERTIFICATES))).transpose()?;
-        Ok(Self { local, data: data.to_owned(), admin, bucket, is_temporary: false })
+        Ok(Self {
+            local,
+            data: data.to_owned(),
+            admin,
+            bucket,
+            contents: None,
+            is_temporary: false,
+        })
     }
 
     pub(super) fn make_temporary(
@@ -48,9 +61,25 @@ impl DevCluster {
     pub(super) async fn start(&mut self) -> Result<(), CommandFailure> {
         members::start(&mut self.local, self.admin.as_deref()).await?;
         // Kept data may have a problem that its user starts the cluster to repair.
-        if self.is_temporary {
+        if self.is_temporary || self.contents.is_some() {
             readiness::wait(self).await?;
         }
-        Ok(())
+        let Some(contents) = &self.contents else { return Ok(()) };
+        let applied = Box::pin(self.apply(contents)).await;
+        applied.map_err(|why| CommandFailure(format!("--apply has failed: {why}")))
+    }
+
+    /// Kept data gets no change that needs a confirmation: that takes `waymark apply` itself.
+    async fn apply(&self, contents: &ClusterContents) -> Result<(), Box<dyn Error>> {
+        let client = members::client(self.local.addresses(), self.admin.as_deref()).await?;
+        let report = apply_contents(&client, contents, &ApplyOptions::default()).await?;
+        match report.failure() {
+            None if report.exit() == Exit::Done => Ok(()),
+            None => Err(report.text().into()),
+            Some(failure) => {
+                let cure = "start without --apply, and use `waymark apply`, which has more options";
+                Err(format!("{failure}\n{}\n{cure}", report.text()).into())
+            }
+        }
     }
 }

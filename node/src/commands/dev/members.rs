@@ -15,12 +15,16 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 /// Connects with the certificate in the folder `admin`, if the cluster is secured.
 pub(super) async fn connect(bootstrap: Vec<String>, admin: Option<&Path>) -> Result<Admin, Error> {
+    Ok(client(bootstrap, admin).await?.admin())
+}
+
+pub(super) async fn client(bootstrap: Vec<String>, admin: Option<&Path>) -> Result<Client, Error> {
     let mut config = ClientConfig::new(bootstrap);
     if let Some(admin) = admin {
         let tls = Security::tls().ca_file(admin.join("ca.crt"));
         config = config.security(tls.certificate(admin.join("tls.crt"), admin.join("tls.key")));
     }
-    Ok(Client::connect(config).await?.admin())
+    Client::connect(config).await
 }
 
 /// Starts all nodes, and waits for those that are not removed. A removed node never gets ready.

@@ -42,6 +42,7 @@ use self::command::UserCommand;
 use self::report::Reporter;
 use self::temporary::TemporaryFolder;
 pub(super) use self::variables::is_for_applications;
+use super::contents::{ClusterContents, read_contents};
 use super::ports::{FREE, ReservedPorts};
 use super::{CommandFailure, process, run_async};
 
@@ -53,8 +54,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Run a cluster of node processes on this machine until Ctrl-C; a restart keeps the data.
 ///
 /// With --temporary, nothing is kept. A COMMAND then starts once the cluster serves, and finds it
-/// through `WAYMARK_BOOTSTRAP`, `WAYMARK_KAFKA_BOOTSTRAP`, `WAYMARK_REGISTRY_URL` and
-/// `WAYMARK_CONSOLE_URL`. The exit code is the command's, or 125 if the cluster fails.
+/// through `WAYMARK_BOOTSTRAP`, `WAYMARK_KAFKA_BOOTSTRAP`, `WAYMARK_HTTP_URL`,
+/// `WAYMARK_REGISTRY_URL` and `WAYMARK_CONSOLE_URL`. The exit code is the command's, or 125 if the
+/// cluster fails.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DevArguments {
     /// Folder of data, configurations and logs; created when missing, and kept.
@@ -79,6 +81,9 @@ pub(crate) struct DevArguments {
     /// cluster keeps its bucket.
     #[arg(long, value_name = "FOLDER")]
     bucket: Option<PathBuf>,
+    /// A file as `waymark export` prints it, which is applied before the cluster counts as ready.
+    #[arg(long, value_name = "FILE")]
+    apply: Option<PathBuf>,
     /// Output format; JSON is one object per line, whose `event` is `ready`, `node_exited` or
     /// `stopped`.
     #[arg(long, value_enum, value_name = "FORMAT", default_value = "text")]
@@ -92,6 +97,14 @@ pub(crate) struct DevArguments {
     /// Run as the process that shows whether a signal went to the whole process group.
     #[arg(long, hide = true, exclusive = true)]
     witness_signals: bool,
+}
+
+impl DevArguments {
+    /// Reads the file before any node starts, so that a mistake in it costs no time.
+    fn contents(&self) -> Result<Option<ClusterContents>, CommandFailure> {
+        let contents = self.apply.as_deref().map(read_contents).transpose();
+        contents.map_err(|failure| CommandFailure(failure.to_string()))
+    }
 }
 
 pub(super) fn run(arguments: &DevArguments) -> Result<ExitCode, CommandFailure> {
@@ -112,6 +125,7 @@ pub(super) fn run(arguments: &DevArguments) -> Result<ExitCode, CommandFailure> 
 
 async fn run_kept(arguments: &DevArguments) -> Result<(), CommandFailure> {
     let (data, reporter) = (&arguments.data, Reporter::on_stdout(arguments.output));
+    let contents = arguments.contents()?;
     let earlier = kept_data::earlier_config(data);
     let (base_port, earlier_nodes) =
         kept_data::base_port_and_nodes(data, earlier.as_ref(), arguments.base_port)?;
@@ -138,7 +152,9 @@ async fn run_kept(arguments: &DevArguments) -> Result<(), CommandFailure> {
             return Ok(());
         }
     }
-    let served = serve_until(asked_to_stop, &mut prepare(nodes)?, reporter).await;
+    let mut cluster = prepare(nodes)?;
+    cluster.contents = contents;
+    let served = serve_until(asked_to_stop, &mut cluster, reporter).await;
     reporter.stopped(Some(data));
     served
 }
@@ -176,12 +192,14 @@ async fn with_temporary_cluster<T>(
 ) -> Result<T, CommandFailure> {
     let (base_port, is_secured) = (arguments.base_port.unwrap_or(FREE), arguments.secure);
     let nodes = arguments.nodes.unwrap_or(TEMPORARY_NODES);
+    let contents = arguments.contents()?;
     let ports = ReservedPorts::from_base(base_port, nodes, is_secured)?;
     let folder = TemporaryFolder::create().await?;
     let worked = async {
         let bucket = bucket::choose(arguments.bucket.as_deref(), None, folder.path())?;
         let mut cluster = DevCluster::prepare(folder.path(), &ports.nodes, is_secured, bucket)?;
         cluster.make_temporary(&folder)?;
+        cluster.contents = contents;
         let outcome = work(&mut cluster, &folder).await;
         cluster.local.stop().await;
         Ok(outcome)

@@ -57,6 +57,9 @@ async fn check(cluster: &DevCluster) -> Checked {
         for address in [&node.kafka].into_iter().chain(&node.sasl) {
             TcpStream::connect(address).await.map_err(|error| format!("{address}: {error}"))?;
         }
+        if let Some(url) = node.http_url() {
+            get(&dialer, &url, "/health").await.map_err(|error| format!("{url}: {error}"))?;
+        }
         if let Some(url) = node.registry_url() {
             let listed = get(&dialer, &url, "/subjects").await;
             listed.map_err(|error| format!("the registry at {url}: {error}"))?;

@@ -117,7 +117,7 @@ fn ready_event(cluster: &DevCluster, notes: &[String]) -> Value {
         json!({
             "node_id": node.id, "client": node.client, "kafka": node.kafka, "metrics": node.metrics,
             "console": node.console_url(), "registry": node.registry_url(), "kafka_sasl": node.sasl,
-            "log": node.log.display().to_string(),
+            "http": node.http_url(), "log": node.log.display().to_string(),
         })
     });
     json!({
@@ -141,6 +141,8 @@ fn greet(cluster: &DevCluster, took: Duration, notes: &[String]) {
     }
     let registries = Vec::from_iter(nodes.iter().filter_map(LocalNode::registry_url));
     print_line!("\nThe schema registry is at {}", registries.join(","));
+    let http = nodes.first().and_then(LocalNode::http_url).unwrap_or_default();
+    print_line!("Applications publish and read by HTTP at {http}/v1");
     if let Some(folder) = &cluster.bucket {
         print_line!("\n{}", bucket::description(folder));
     }

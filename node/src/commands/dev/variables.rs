@@ -24,6 +24,7 @@ use VariableSource::{AdminFile, AllNodes, FirstNode};
 const VARIABLES: &[(&str, VariableSource)] = &[
     ("WAYMARK_BOOTSTRAP", AllNodes(|node| Some(node.client.clone()))),
     ("WAYMARK_KAFKA_BOOTSTRAP", AllNodes(|node| Some(node.kafka.clone()))),
+    ("WAYMARK_HTTP_URL", FirstNode(LocalNode::http_url)),
     ("WAYMARK_REGISTRY_URL", FirstNode(LocalNode::registry_url)),
     ("WAYMARK_CONSOLE_URL", FirstNode(LocalNode::console_url)),
     ("WAYMARK_PROFILE", AdminFile(PROFILE)),
