@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 use waymark_node_consensus::{Shard, ShareCounts, ShareStatus};
 use waymark_node_state::Feature;
@@ -28,6 +29,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// Added to the interval for each group, so that the load stays bounded with very many groups.
 const INTERVAL_PER_GROUP: Duration = Duration::from_millis(5);
 const ANSWER_TIME: Duration = Duration::from_secs(2);
+/// Measuring a group takes several times the memory of its result, and holds up other tasks.
+const GROUPS_AT_ONCE: usize = 500;
 /// A warning is logged when retention will remove a group's unread records within this time, ms. It
 /// is rearmed once the time left has doubled. The value is long enough to act on, and short
 /// compared with most retentions. A group that keeps up with a topic of shorter retention is still
@@ -102,32 +105,45 @@ pub(crate) async fn measure(core: &BrokerCore) {
             shard.read(|state| state.groups().map(|(name, _)| name.to_owned()).collect::<Vec<_>>())
         };
         let names: Vec<String> = core.led_shards().flat_map(names).collect();
-        let deadline = Instant::now() + ANSWER_TIME;
-        let lags = core.lags(&names, deadline).await;
-        let last = names.iter().zip(lags).filter_map(|(name, lag)| Some((name.clone(), lag.ok()?)));
-        let last: BTreeMap<String, GroupLag> = last.collect();
+        let mut known = BTreeSet::new();
+        for (number, part) in names.chunks(GROUPS_AT_ONCE).enumerate() {
+            if number > 0 {
+                yield_now().await;
+            }
+            let lags = core.lags(part, Instant::now() + ANSWER_TIME).await;
+            for (name, lag) in part.iter().zip(lags) {
+                let Ok(lag) = lag else { continue };
+                known.insert(name);
+                keep(core, lag);
+            }
+        }
         {
             let mut measured = core.coordination.measured.lock();
-            measured.samples.retain(|name, _| last.contains_key(name));
-            measured.warned.retain(|(name, _)| last.contains_key(name));
-            for (group, lag) in &last {
-                for (at, left_ms) in measured.new_warnings(lag) {
-                    let topic = core.topic_name(at.topic).unwrap_or_default();
-                    let partition = at.partition.0;
-                    tracing::warn!(
-                        group,
-                        topic,
-                        partition,
-                        left_ms,
-                        "retention is about to remove records that the group has not read"
-                    );
-                }
-            }
-            measured.last = last;
+            measured.last.retain(|name, _| known.contains(name));
+            measured.samples.retain(|name, _| known.contains(name));
+            measured.warned.retain(|(name, _)| known.contains(name));
         }
         let groups = u32::try_from(names.len()).unwrap_or(u32::MAX);
         sleep(INTERVAL + INTERVAL_PER_GROUP.saturating_mul(groups)).await;
     }
+}
+
+/// Replaces a group's measurement, and warns of the records that it is about to lose.
+fn keep(core: &BrokerCore, mut lag: GroupLag) {
+    let mut measured = core.coordination.measured.lock();
+    for (at, left_ms) in measured.new_warnings(&lag) {
+        let topic = core.topic_name(at.topic).unwrap_or_default();
+        let partition = at.partition.0;
+        tracing::warn!(
+            group = lag.group,
+            topic,
+            partition,
+            left_ms,
+            "retention is about to remove records that the group has not read"
+        );
+    }
+    lag.partitions.shrink_to_fit();
+    measured.last.insert(lag.group.clone(), lag);
 }
 
 impl BrokerCore {
