@@ -132,6 +132,15 @@ pub(crate) fn unread(status: &Status) -> Failure {
     }
 }
 
+/// A leader knows a deleted topic only by its id.
+pub(crate) fn naming_deleted(mut failure: Failure, topics: &[String]) -> Failure {
+    if failure.code == FailureCode::TopicNotFound {
+        failure.message =
+            format!("a topic of this stream has been deleted: {}", topics.join(" or "));
+    }
+    failure
+}
+
 pub(crate) fn settings_repeated() -> Failure {
     invalid("only the first message of a stream may have settings: open another stream")
 }

@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_string_keeps_its_form_for_later_releases() {
-        let text = "PINNED";
+        let text = "c1.aGVyZQoQBwcHBwcHBwcHBwcHBwcHBxICBQAsce1_";
         assert_eq!(cursor(vec![5, 0]).text(HERE), text);
         assert_eq!(Cursor::parse(text, HERE), Ok(cursor(vec![5, 0])));
     }

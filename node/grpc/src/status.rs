@@ -109,6 +109,10 @@ pub(super) fn translated(status: &Status) -> Option<Status> {
     }
     let message = status.message();
     let code = match status.code() {
+        Code::OutOfRange if message.contains("decoded message length") => {
+            let why = format!("{message}: split the request");
+            return Some(whole_call(refuse(FailureCode::RequestTooLarge, why)));
+        }
         Code::OutOfRange => FailureCode::RequestTooLarge,
         Code::Unimplemented => FailureCode::Unsupported,
         Code::InvalidArgument => FailureCode::InvalidArgument,

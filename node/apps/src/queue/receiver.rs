@@ -28,6 +28,10 @@ use crate::retries::{PATIENCE, next_attempt};
 /// A leader fails the delivery of a job that needs more, so the job is given up in the end.
 const LARGEST_MESSAGE: usize = 4 << 20;
 
+/// How long a call waits with memory for a large job. Without that, idle workers would keep taking
+/// the job from each other, and find it too large.
+const LEASED_WAIT: Duration = Duration::from_millis(250);
+
 /// Jobs that are locked for the caller, with their memory.
 #[derive(Debug)]
 pub(super) struct LockedJobs {
@@ -172,7 +176,12 @@ impl Receiver {
             topic: topic_ref(at.topic),
             partition: Some(at.partition.0),
         };
-        let wait = if waits { self.wait } else { Duration::ZERO };
+        let needed_bytes = self.needed_bytes;
+        let wait = match (waits, needed_bytes) {
+            (false, _) => Duration::ZERO,
+            (true, 0) => self.wait,
+            (true, _) => LEASED_WAIT,
+        };
         let mut request = v1::ReceiveRequest {
             group_id: group,
             member_id: member_id(number),
@@ -181,9 +190,8 @@ impl Receiver {
             max_wait_ms: Some(on_wire(wait.as_millis())),
             ..Default::default()
         };
-        let needed_bytes = self.needed_bytes;
         let receiving = async move {
-            let (bytes, lease) = match !waits && (room > 1 || needed_bytes > 0) {
+            let (bytes, lease) = match needed_bytes > 0 || (!waits && room > 1) {
                 true => leased(&caller, needed_bytes).await?,
                 false => (IDLE_BYTES, caller.lease()),
             };
@@ -215,7 +223,7 @@ impl Receiver {
                 return sent.partitions.iter().try_for_each(note).map(|()| None);
             }
         };
-        if sent.waits {
+        if sent.waits && answer.partitions.is_empty() {
             self.needed_bytes = 0;
         }
         let mut jobs = Vec::new();

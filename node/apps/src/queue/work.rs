@@ -14,13 +14,13 @@ use waymark_node_grpc::MessageSender;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1::{self, AcknowledgeType};
 
-use super::membership::ShareMember;
+use super::membership::{ShareAssignment, ShareMember};
 use super::receiver::{LockedJobs, Receiver};
 use super::settling::{JobOutcome, MOST_OUTCOMES, SettledJobs, hand_back, parsed, store};
 use crate::caller::{AppCaller, Calling};
 use crate::delivery_stream::{
-    DeliveryStream, Drain, MOST_IN_WINDOW, PROCESSING_TIME, StreamStart, settings_repeated, unread,
-    until_drain,
+    DeliveryStream, Drain, MOST_IN_WINDOW, PROCESSING_TIME, StreamStart, naming_deleted,
+    settings_repeated, unread, until_drain,
 };
 use crate::opaque::JobAck;
 use crate::partitions::topics_to_read;
@@ -49,7 +49,8 @@ async fn serve(
     let window = up_to("window", window, MOST_IN_WINDOW)?.max(1);
     let member = ShareMember::new(caller, group)?;
     let topics = topics_to_read(&member.caller, topics).await?;
-    let joining = member.join(topics.into_iter().map(|topic| topic.name).collect());
+    let topics = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
+    let joining = member.join(topics.clone());
     let mut worker = Worker::new(member, window);
     worker.note_outcomes(outcomes.unwrap_or_default())?;
     let ended = worker.run(joining, &mut requests, out).await;
@@ -61,7 +62,7 @@ async fn serve(
         receiver.finish().await;
         drop(permit);
     });
-    ended
+    ended.map_err(|failure| naming_deleted(failure, &topics))
 }
 
 /// A job that was sent to the caller, and has no outcome yet.
@@ -113,7 +114,7 @@ impl Worker {
     /// Returns `Ok` if the caller has closed its side, or is gone.
     async fn run(
         &mut self,
-        mut heartbeat: Calling<super::membership::ShareAssignment>,
+        mut heartbeat: Calling<ShareAssignment>,
         requests: &mut Streaming<v1::WorkRequest>,
         out: &mut DeliveryStream,
     ) -> Result<(), Failure> {
@@ -132,6 +133,7 @@ impl Worker {
                     self.receiver.assign(partitions);
                     heartbeat = self.member.heartbeat_after(pause);
                     out.note_joined();
+                    self.unlock_unsent();
                 }
                 drain = &mut draining, if self.drain.is_none() => self.drain = Some(drain),
                 Some(renewed) = self.renewals.next() => self.note_renewed(renewed),
@@ -180,6 +182,7 @@ impl Worker {
         self.held.values().map(|held| held.renew_at).chain(others).flatten().min()
     }
 
+    /// A caller that has stalled until the next heartbeat or timer must not let locks expire.
     fn unlock_unsent(&mut self) {
         if let Some(unsent) = self.unsent.take() {
             self.receiver.unlock(unsent.jobs.into_iter().map(|(job, _)| job));

@@ -33,7 +33,7 @@ pub(super) struct Member {
     caller: AppCaller,
     pub(super) group: String,
     pub(super) number: u64,
-    topics: Vec<String>,
+    pub(super) topics: Vec<String>,
     /// `None` until it has joined.
     pub(super) epoch: Option<i32>,
     /// Rises with each call, and orders its commits.

@@ -22,7 +22,7 @@ use super::window::Window;
 use crate::caller::AppCaller;
 use crate::delivery_stream::{
     DeliveryStream, Drain, MOST_IN_WINDOW, PROCESSING_TIME, RESPONSE_BYTES, StreamStart,
-    settings_repeated, unread, until_drain,
+    naming_deleted, settings_repeated, unread, until_drain,
 };
 use crate::opaque::{Opaque as _, RecordAck, id_bytes};
 use crate::partitions::topics_to_read;
@@ -51,7 +51,7 @@ async fn serve(
     let Subscription { member, assigned, .. } = &mut subscription;
     assigned.reader.discard();
     let left = member.leave(assigned).await;
-    ended.and(left)
+    ended.and(left).map_err(|failure| naming_deleted(failure, &member.topics))
 }
 
 struct Subscription {

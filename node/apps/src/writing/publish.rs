@@ -59,7 +59,7 @@ async fn topic_of(
     };
     let known = (PublishTicket::topic(&ticket.topic_id)?, ticket.partitions);
     topic_known_as(caller, name, Operation::Write, known).await?.ok_or_else(|| {
-        unfit(format!("the ticket belongs to another topic, or an earlier {name}: get a new one"))
+        invalid(format!("the ticket belongs to another topic, or an earlier {name}: get a new one"))
     })
 }
 
