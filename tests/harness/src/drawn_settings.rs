@@ -124,6 +124,7 @@ pub const TOPIC: [Drawn; 13] = [
 
 /// Settings of nodes, or whole sections of them, that no run draws, and why.
 pub const NOT_DRAWN: &[(&str, &str)] = &[
+    ("apps", "a simulation has no HTTP, and its programs stay far below the limits"),
     ("auth", "the scenario `revocation` enforces ACLs; a simulation has no certificates or tokens"),
     ("console", "the console is a client beside the node, and browsers test it"),
     ("proxy", "a simulation has no HTTP server: its bucket is in memory"),

@@ -335,6 +335,15 @@ pub const TABLE: &[Mutant] = &[
     mutant("filler-ends-bundle", "G9", Profile::BucketCompaction, Says("not become clean"), 4),
     mutant("offload-keeps-rewrite", "G9", Profile::BucketCompaction, Says("a rewrite outlives"), 1),
     mutant("erase-skips-sweep", "G9", Profile::BucketCompaction, Says("an erased value is"), 1),
+    mutant("retry-uses-new-partition-count", "G3", Profile::AppCases, Says("no duplicate"), 1),
+    mutant("highest-ack-is-committed", "G4", Profile::AppCases, Says("record is missed"), 1),
+    mutant("atomic-stream-commits", "G10", Profile::AppCases, Says("has committed"), 1),
+    mutant("fingerprint-has-the-clock", "G10", Profile::AppCases, Says("another outcome"), 1),
+    mutant("renewal-stops", "G12", Profile::AppCases, Says("a failed delivery"), 1),
+    mutant("surplus-is-released", "G12", Profile::AppCases, Says("a failed delivery"), 1),
+    mutant("old-leaders-ack-settles", "G12", Profile::AppCases, Says("ack id settles"), 1),
+    mutant("stop-skips-the-drain", "G5", Profile::AppRestarts, Says("has repeated order"), 1),
+    mutant("partial-publish-succeeds", "G1", Profile::AppFaults, Says("acknowledged order"), 1),
     mutant("cold-page-skipped", "G10", Profile::Tiering, Breaks("G10"), 460_023),
 ];
 

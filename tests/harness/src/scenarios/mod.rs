@@ -1,6 +1,7 @@
 //! Scenarios of a run: steps in a fixed order, or faults one after the other. Each is a constant
 //! beside its steps ([`declaration`]), and [`profile`] lists them.
 
+mod apps;
 mod audit;
 mod compaction;
 pub mod declaration;

@@ -27,6 +27,7 @@ macro_rules! pages_add_up {
 }
 
 mod access;
+mod apps;
 mod backup;
 pub(super) mod caller;
 mod groups;
@@ -119,5 +120,6 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     access::limit(caller, name).await?;
     rotation::keep_and_end(caller, name).await?;
     rotation::revoke_and_unrevoke(caller, name).await?;
+    apps::publish_and_read(caller, name).await?;
     topics::delete(caller, &topic).await
 }

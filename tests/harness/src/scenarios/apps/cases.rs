@@ -1,0 +1,241 @@
+//! Scenario: the rules of `AppService` that a load would rarely show, each with a topic of its own.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use tokio::time::sleep;
+use tonic::{Code, Status};
+use waymark_proto::v1;
+use waymark_proto::v1::ticket_request::Purpose;
+
+use super::callers::{AppCaller, AppStream, accepting, acks, number_of, record};
+use super::load::{add_partitions, administer, caller, create_queue, create_topic, named};
+use crate::fault_kinds::FaultKind;
+use crate::scenarios::declaration::{Scenario, Steps};
+use crate::sim_hosts::Broken;
+use crate::sim_run::SimRun;
+use crate::workload::Pace;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "app-cases",
+    description: "Callers of `AppService` repeat a request after partitions were added, reuse a \
+        ticket, acknowledge out of order, begin at the end, repeat and abort an atomic write, hold \
+        a job beyond its lock time, and settle the delivery of a former leader.",
+    fault_kinds: &[FaultKind::Members, FaultKind::Moves],
+    pace: Pace::STEADY,
+    ..Scenario::of(Steps::Fixed(run))
+};
+
+/// A stream that is silent for so long has delivered all that it may.
+const SILENCE: Duration = Duration::from_millis(1_200);
+
+type Checked<T = ()> = Result<T, Status>;
+
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
+    repeated_request(sim)?;
+    create_topic(sim, "app-acks", 1)?;
+    step(sim, acknowledged_out_of_order)?;
+    create_topic(sim, "app-atomic", 1)?;
+    create_topic(sim, "app-output", 2)?;
+    step(sim, atomic_write)?;
+    late_subscriber(sim)?;
+    create_topic(sim, "app-jobs", 3)?;
+    create_queue(sim, "app-jobs")?;
+    step(sim, slow_worker)?;
+    former_leader(sim)
+}
+
+fn step<T: 'static>(
+    sim: &mut SimRun,
+    case: impl AsyncFnOnce(&mut AppCaller) -> Checked<T> + 'static,
+) -> Result<T, Broken> {
+    let mut caller = caller(sim);
+    let outcome =
+        sim.complete("a case does not end", Box::pin(async move { case(&mut caller).await }))?;
+    outcome.map_err(|status| Broken(status.message().to_owned()))
+}
+
+fn same<T: PartialEq + Debug>(found: &T, expected: &T, otherwise: &str) -> Checked {
+    let wrong = || Status::internal(format!("{otherwise}: {found:?} instead of {expected:?}"));
+    (found == expected).then_some(()).ok_or_else(wrong)
+}
+
+fn numbers(deliveries: &[v1::Delivery]) -> Vec<u64> {
+    let mut numbers = Vec::from_iter(deliveries.iter().map(number_of));
+    numbers.sort_unstable();
+    numbers
+}
+
+fn keyed(orders: std::ops::Range<u64>) -> Vec<v1::LogRecord> {
+    orders.map(|order| record(order, Some(order))).collect()
+}
+
+fn subscription(topic: &str) -> v1::SubscribeRequest {
+    v1::SubscribeRequest {
+        group: topic.to_owned(),
+        topics: vec![topic.to_owned()],
+        window: 50,
+        ..Default::default()
+    }
+}
+
+async fn delivered<Q>(stream: &mut AppStream<Q>) -> Checked<Vec<v1::Delivery>> {
+    let mut all = Vec::new();
+    loop {
+        match stream.next(SILENCE).await? {
+            message if message == v1::Deliveries::default() => return Ok(all),
+            message => all.extend(message.records),
+        }
+    }
+}
+
+fn repeated_request(sim: &mut SimRun) -> Result<(), Broken> {
+    const TOPIC: &str = "app-retry";
+    create_topic(sim, TOPIC, 2)?;
+    let ticket = step(sim, async |caller| {
+        let ticket = caller.ticket(Purpose::Topic(TOPIC.to_owned())).await?;
+        caller.publish(TOPIC, &ticket, keyed(0..20)).await.map(|_| ticket)
+    })?;
+    add_partitions(sim, TOPIC, 5)?;
+    sim.pause(200..300)?;
+    step(sim, async move |caller| {
+        let again = caller.publish(TOPIC, &ticket, keyed(0..20)).await;
+        let is_duplicate =
+            again.is_ok_and(|again| again.placements.iter().all(|placed| placed.duplicate));
+        same(&is_duplicate, &true, "a retry is no duplicate")?;
+        let mut changed = keyed(0..20);
+        changed[7].value = Some("700".into());
+        let code = caller.publish(TOPIC, &ticket, changed).await.err().map(|status| status.code());
+        same(&code, &Some(Code::FailedPrecondition), "a used ticket takes other records")?;
+        same(
+            &numbers(&caller.read_all(TOPIC).await?),
+            &(0..20).collect(),
+            "a retry has stored records",
+        )
+    })
+}
+
+async fn acknowledged_out_of_order(caller: &mut AppCaller) -> Checked {
+    caller.publish("app-acks", "", keyed(0..4)).await?;
+    let mut stream = caller.subscribe(&subscription("app-acks")).await?;
+    let first = delivered(&mut stream).await?;
+    stream.send(acks([3, 0, 2].iter().filter_map(|at| Some(first.get(*at)?.ack_id.clone()))));
+    stream.close().await?;
+    let mut stream = caller.subscribe(&subscription("app-acks")).await?;
+    same(
+        &numbers(&delivered(&mut stream).await?),
+        &vec![1, 2, 3],
+        "an unacknowledged record is missed",
+    )?;
+    stream.close().await.map(drop)
+}
+
+async fn atomic_write(caller: &mut AppCaller) -> Checked {
+    caller.publish("app-atomic", "", keyed(0..3)).await?;
+    let atomic = v1::SubscribeRequest { atomic: true, ..subscription("app-atomic") };
+    let ids =
+        |orders: &[v1::Delivery]| Vec::from_iter(orders.iter().map(|order| order.ack_id.clone()));
+    let mut stream = caller.subscribe(&atomic).await?;
+    let lost = ids(&delivered(&mut stream).await?);
+    stream.send(acks(lost.clone()));
+    stream.close().await?;
+    let mut stream = caller.subscribe(&atomic).await?;
+    let orders = delivered(&mut stream).await?;
+    same(&numbers(&orders), &vec![0, 1, 2], "an atomic subscription has committed")?;
+    let output = v1::TopicRecord { topic: "app-output".to_owned(), record: Some(record(9, None)) };
+    let ticket = caller.ticket(Purpose::Writer("app-writer".to_owned())).await?;
+    let mut write = v1::TransactRequest { ticket, records: vec![output], consumed: lost };
+    let code = caller.transact(&write).await.err().map(|status| status.code());
+    same(&code, &Some(Code::Aborted), "the ack ids of a member that has left commit")?;
+    write.ticket = caller.ticket(Purpose::AbortedTicket(write.ticket)).await?;
+    write.consumed = ids(&orders);
+    let next = caller.transact(&write).await?;
+    sleep(SILENCE).await;
+    same(&caller.transact(&write).await.ok(), &Some(next), "a retry gets another outcome")?;
+    same(&numbers(&caller.read_all("app-output").await?), &vec![9], "a retry has written again")?;
+    stream.close().await.map(drop)
+}
+
+/// A group that begins at the end still reads a new partition from its start.
+fn late_subscriber(sim: &mut SimRun) -> Result<(), Broken> {
+    const TOPIC: &str = "app-latest";
+    let latest = || v1::SubscribeRequest { from_latest: true, ..subscription(TOPIC) };
+    create_topic(sim, TOPIC, 2)?;
+    step(sim, async move |caller| {
+        caller.publish(TOPIC, "", keyed(0..10)).await?;
+        caller.subscribe(&latest()).await?.close().await
+    })?;
+    add_partitions(sim, TOPIC, 4)?;
+    sim.pause(200..300)?;
+    step(sim, async move |caller| {
+        caller.publish(TOPIC, "", keyed(10..30)).await?;
+        let mut stream = caller.subscribe(&latest()).await?;
+        same(
+            &numbers(&delivered(&mut stream).await?),
+            &(10..30).collect(),
+            "from_latest begins elsewhere",
+        )?;
+        stream.close().await.map(drop)
+    })
+}
+
+fn worker(topic: &str, window: i32) -> v1::WorkRequest {
+    v1::WorkRequest {
+        group: topic.to_owned(),
+        topics: vec![topic.to_owned()],
+        window,
+        outcomes: None,
+    }
+}
+
+/// The worker waits at all leaders, so several of them give it a job at once.
+async fn slow_worker(caller: &mut AppCaller) -> Checked {
+    let mut stream = caller.work(&worker("app-jobs", 1)).await?;
+    sleep(SILENCE).await;
+    caller.publish("app-jobs", "", keyed(0..9)).await?;
+    let mut jobs = delivered(&mut stream).await?;
+    same(&jobs.len(), &1, "a worker gets more than its window")?;
+    sleep(SILENCE * 2).await;
+    let mut counts = Vec::new();
+    while let Some(job) = jobs.pop() {
+        counts.push(job.delivery_count);
+        stream.send(v1::WorkRequest {
+            outcomes: Some(accepting([job.ack_id])),
+            ..Default::default()
+        });
+        for _ in 0..3 {
+            if jobs.is_empty() {
+                jobs = stream.next(SILENCE).await?.records;
+            }
+        }
+    }
+    same(&counts, &vec![1; 9], "a healthy worker sees a failed delivery")?;
+    stream.close().await.map(drop)
+}
+
+fn former_leader(sim: &mut SimRun) -> Result<(), Broken> {
+    const TOPIC: &str = "app-moved";
+    create_topic(sim, TOPIC, 1)?;
+    create_queue(sim, TOPIC)?;
+    let (mut stream, old) = step(sim, async |caller| {
+        caller.publish(TOPIC, "", keyed(0..1)).await?;
+        let mut stream = caller.work(&worker(TOPIC, 5)).await?;
+        delivered(&mut stream).await.map(|jobs| (stream, jobs))
+    })?;
+    let next = sim.cluster.leader_of(TOPIC, 0).unwrap_or(0) % 3 + 1;
+    let to_node = i32::try_from(next).ok();
+    let moves = vec![v1::LeaderMove { topic: named(TOPIC), partition: Some(0), to_node }];
+    administer(sim, v1::TransferLeadersRequest { moves, timeout_ms: 0 })?;
+    step(sim, async move |caller| {
+        let new = delivered(&mut stream).await?;
+        same(
+            &(numbers(&old), new.is_empty()),
+            &(vec![0], false),
+            "a new leader does not deliver again",
+        )?;
+        let release = old.into_iter().map(|job| job.ack_id).collect();
+        let settled = caller.settle(v1::Outcomes { release, ..Default::default() }).await?;
+        same(&settled.confirmed.len(), &0, "a former leader's ack id settles")?;
+        stream.close().await.map(drop)
+    })
+}

@@ -1,0 +1,210 @@
+//! The programs of a run. Each closes its stream after a few seconds and opens another one, so its
+//! group changes all the time. Any final status is a fault of the cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rand::Rng as _;
+use rand::rngs::SmallRng;
+use tokio::time::{Instant, sleep};
+use tonic::{Code, Status};
+use waymark_proto::v1;
+use waymark_proto::v1::ticket_request::Purpose;
+
+use super::callers::{AppCaller, AppStream, accepting, acks, is_retriable, number_of, record};
+use super::ledger::{Ledger, PER_PUBLISHER};
+
+pub(super) const ORDERS: &str = "app-orders";
+pub(super) const INVOICES: &str = "app-invoices";
+pub(super) const WORKERS: &str = "app-workers";
+const POLL: Duration = Duration::from_millis(500);
+const KEYS: u64 = 9;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Role {
+    Publisher,
+    Subscriber,
+    Invoicer,
+    Worker,
+    /// A worker without a stream.
+    Taker,
+}
+
+pub(super) struct Program {
+    pub(super) caller: AppCaller,
+    pub(super) ledger: Arc<Mutex<Ledger>>,
+    pub(super) random: SmallRng,
+    pub(super) number: u64,
+}
+
+fn subscription(group: &str, atomic: bool) -> v1::SubscribeRequest {
+    let topics = vec![ORDERS.to_owned()];
+    v1::SubscribeRequest { group: group.to_owned(), topics, atomic, ..Default::default() }
+}
+
+impl Program {
+    pub(super) async fn run(mut self, role: Role) {
+        let mut ticket = None;
+        while !self.ledger.lock().is_over {
+            let ended = match role {
+                Role::Publisher => Box::pin(self.publish()).await,
+                Role::Subscriber => Box::pin(self.subscribe()).await,
+                Role::Invoicer => Box::pin(self.invoice(&mut ticket)).await,
+                Role::Worker => Box::pin(self.work()).await,
+                Role::Taker => Box::pin(self.take()).await,
+            };
+            match ended {
+                Err(status) if !is_retriable(&status) => {
+                    self.ledger.lock().refusal.get_or_insert(format!("{role:?}: {status}"));
+                    return;
+                }
+                _ if matches!(role, Role::Publisher) => return self.ledger.lock().publishers -= 1,
+                _ => {}
+            }
+        }
+    }
+
+    async fn pause(&mut self, longest_ms: u64) {
+        sleep(Duration::from_millis(self.random.random_range(0..longest_ms))).await;
+    }
+
+    fn end_of_stream(&mut self) -> Instant {
+        Instant::now() + Duration::from_millis(self.random.random_range(1_000..8_000))
+    }
+
+    async fn publish(&mut self) -> Result<(), Status> {
+        let mut ticket = self.caller.ticket(Purpose::Topic(ORDERS.to_owned())).await?;
+        let mut next = self.number * PER_PUBLISHER;
+        while !self.ledger.lock().stops_publishing {
+            let orders = next..next + self.random.random_range(1..6);
+            let keyed = |order| record(order, (order % 4 > 0).then_some(order % KEYS));
+            let records = orders.clone().map(keyed).collect();
+            let answer = self.caller.publish(ORDERS, &ticket, records).await?;
+            let placements =
+                answer.placements.iter().map(|placed| (placed.partition, placed.offset));
+            self.ledger.lock().published.extend(orders.clone().zip(placements));
+            ticket = answer.ticket;
+            next = orders.end;
+            self.pause(300).await;
+        }
+        Ok(())
+    }
+
+    async fn subscribe(&mut self) -> Result<(), Status> {
+        let mut stream = self.caller.subscribe(&subscription("app-billing", false)).await?;
+        let end = self.end_of_stream();
+        while Instant::now() < end {
+            for delivery in stream.next(POLL).await?.records {
+                self.pause(40).await;
+                *self.ledger.lock().handled.entry(number_of(&delivery)).or_default() += 1;
+                stream.send(acks([delivery.ack_id]));
+            }
+        }
+        stream.close().await.map(drop)
+    }
+
+    async fn invoice(&mut self, kept: &mut Option<String>) -> Result<(), Status> {
+        let ticket = match kept {
+            Some(ticket) => ticket,
+            None => {
+                let writer = Purpose::Writer(format!("app-invoicer-{}", self.number));
+                kept.insert(self.caller.ticket(writer).await?)
+            }
+        };
+        let mut stream = self.caller.subscribe(&subscription("app-invoicing", true)).await?;
+        let end = self.end_of_stream();
+        while Instant::now() < end && self.invoice_batch(&mut stream, ticket).await? {}
+        stream.close().await.map(drop)
+    }
+
+    /// Returns whether the stream may go on.
+    async fn invoice_batch(
+        &mut self,
+        stream: &mut AppStream<v1::SubscribeRequest>,
+        ticket: &mut String,
+    ) -> Result<bool, Status> {
+        let orders = stream.next(POLL).await?.records;
+        if orders.is_empty() {
+            return Ok(true);
+        }
+        let invoice = |order| v1::TopicRecord {
+            topic: INVOICES.to_owned(),
+            record: Some(record(number_of(order), None)),
+        };
+        let request = v1::TransactRequest {
+            ticket: ticket.clone(),
+            records: orders.iter().map(invoice).collect(),
+            consumed: orders.iter().map(|order| order.ack_id.clone()).collect(),
+        };
+        match self.caller.transact(&request).await {
+            Err(status) if status.code() == Code::Aborted => {
+                *ticket = self.caller.ticket(Purpose::AbortedTicket(request.ticket)).await?;
+                return Ok(false);
+            }
+            outcome => *ticket = outcome?,
+        }
+        self.ledger.lock().invoiced.extend(orders.iter().map(number_of));
+        stream.send(acks(request.consumed));
+        Ok(true)
+    }
+
+    async fn work(&mut self) -> Result<(), Status> {
+        let first = v1::WorkRequest {
+            group: WORKERS.to_owned(),
+            topics: vec![ORDERS.to_owned()],
+            window: self.random.random_range(0..4),
+            outcomes: None,
+        };
+        let mut stream = self.caller.work(&first).await?;
+        let end = self.end_of_stream();
+        let mut jobs = Vec::new();
+        while Instant::now() < end {
+            let message = stream.next(POLL).await?;
+            self.note_settled(&jobs, message.settled);
+            for job in message.records {
+                self.start(&job).await;
+                let outcomes = Some(accepting([job.ack_id.clone()]));
+                stream.send(v1::WorkRequest { outcomes, ..Default::default() });
+                jobs.push(job);
+            }
+        }
+        stream
+            .close()
+            .await?
+            .into_iter()
+            .for_each(|message| self.note_settled(&jobs, message.settled));
+        Ok(())
+    }
+
+    async fn take(&mut self) -> Result<(), Status> {
+        let request = v1::TakeRequest {
+            group: WORKERS.to_owned(),
+            topic: ORDERS.to_owned(),
+            max_records: self.random.random_range(0..6),
+            wait_ms: self.random.random_range(0..1_500),
+        };
+        let jobs =
+            self.caller.call(async |stub, _| stub.take(request.clone()).await).await?.records;
+        for job in &jobs {
+            self.start(job).await;
+        }
+        let settled =
+            self.caller.settle(accepting(jobs.iter().map(|job| job.ack_id.clone()))).await?;
+        self.note_settled(&jobs, Some(settled));
+        Ok(())
+    }
+
+    async fn start(&mut self, job: &v1::Delivery) {
+        self.pause(40).await;
+        self.ledger.lock().worked.entry(number_of(job)).or_default();
+    }
+
+    fn note_settled(&self, jobs: &[v1::Delivery], settled: Option<v1::Settled>) {
+        for ack_id in settled.unwrap_or_default().confirmed {
+            let job =
+                jobs.iter().find(|job| job.ack_id == ack_id).expect("a job that was accepted");
+            *self.ledger.lock().worked.entry(number_of(job)).or_default() += 1;
+        }
+    }
+}
