@@ -124,7 +124,8 @@ async fn stop(dev: Running) {
 fn listeners(ready: &Value) -> Vec<String> {
     let nodes = ready["nodes"].as_array().unwrap().iter();
     let all = nodes.flat_map(|node| {
-        ["client", "kafka", "metrics", "console", "registry"].map(|key| node[key].as_str().unwrap())
+        ["client", "kafka", "metrics", "console", "registry", "http"]
+            .map(|key| node[key].as_str().unwrap())
     });
     all.map(|url| url.trim_start_matches("http://").trim_end_matches('/').to_owned()).collect()
 }
@@ -363,4 +364,19 @@ async fn a_cluster_on_free_ports_keeps_its_data_and_its_folder_for_itself() {
         assert!(status.success(), "{call}: {status}");
         stop(dev).await;
     }
+}
+
+#[test]
+fn a_cluster_starts_with_the_contents_of_a_file_and_a_misspelt_one_starts_nothing() {
+    let sandbox = Sandbox::new();
+    let run = |key: &str| {
+        let file = format!("format = 1\n[topics.orders]\n{key} = 7\n");
+        fs::write(sandbox.scripts.path().join("cluster.toml"), file).unwrap();
+        sandbox.shell("waymark dev --temporary --apply cluster.toml -- waymark export")
+    };
+    let applied = run("partitions");
+    assert!(String::from_utf8_lossy(&applied.stdout).contains("partitions = 7"), "{applied:?}");
+    let refused = run("partitons");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("partitons"), "{refused:?}");
+    assert_eq!((refused.status.code(), sandbox.leftovers()), (Some(125), Vec::new()));
 }

@@ -16,6 +16,7 @@ macro_rules! skipped {
 mod admin;
 mod allowances;
 mod application_tests;
+mod apps;
 mod audit_topic;
 mod backup;
 mod backup_damage;

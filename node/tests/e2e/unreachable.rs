@@ -1,9 +1,17 @@
-//! Commands name an advertised address at which they cannot reach a node.
+//! Commands name an advertised address at which they cannot reach a node, and can do without it.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::OptionFuture;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpSocket;
+use waymark_client::{
+    Client, ClientConfig, ConsumerConfig, ProducerConfig, ProducerRecord, Subscription,
+};
+use waymark_proto::transport::{Connecting, Dial, TcpDial};
 
-use crate::cluster::{eventually, serves};
+use crate::cluster::{Cluster, TOPIC, eventually, serves};
 use crate::resources::{Turn, free_ports};
 use crate::running::Running;
 
@@ -40,6 +48,56 @@ async fn readers_and_writers_name_an_unreachable_address_and_the_node_that_adver
     for mut command in [Running::start_at(&address, "consume t"), writer] {
         let warning = command.read_stderr_until("cannot be reached").await;
         let expected = format!("{address} advertises a node at {advertised}");
-        assert!(warning.contains(&expected), "{warning}");
+        assert!(warning.contains(&expected) && warning.contains("--relay"), "{warning}");
+    }
+    let mut writer = Running::start_at(&address, "produce t --relay");
+    writer.input.take().unwrap().write_all(b"b\n").await.unwrap();
+    assert!(writer.wait().await.0.success());
+    let reader = Running::start_at(&address, "consume t --relay --group g --from beginning -e");
+    assert_eq!(reader.wait().await.1, ["b"]);
+}
+
+/// A network in which only one address can be reached, as through a forwarded port.
+#[derive(Debug)]
+struct OnePort(String);
+
+impl Dial for OnePort {
+    fn connect(&self, address: &str) -> Connecting {
+        assert_eq!(address, self.0);
+        TcpDial.connect(address)
+    }
+}
+
+#[tokio::test]
+async fn one_node_relays_records_and_sessions_to_all_leaders_also_after_one_has_stopped() {
+    let (mut cluster, _) = Cluster::start("").await.with_topic(6).await;
+    let mut config = ClientConfig::new([cluster.address(1)]);
+    config.dial = Arc::new(OnePort(cluster.address(1)));
+    let client = Client::connect(config).await.unwrap();
+    client.relay_through_bootstrap().await.unwrap();
+    let producer = client.producer(ProducerConfig::default()).await.unwrap();
+    let mut consumers = Vec::new();
+    // Some of these groups have another coordinator than the first node.
+    for group in ["a", "b", "c", "d"] {
+        let settings =
+            [("bootstrap.servers", "-:1"), ("group.id", group), ("auto.offset.reset", "earliest")];
+        let consumer = client.consumer(ConsumerConfig::from_map(settings).unwrap().1).unwrap();
+        consumer.subscribe(Subscription::topics([TOPIC])).await.unwrap();
+        consumers.push(consumer);
+    }
+    for stops in [None, Some(2)] {
+        OptionFuture::from(stops.map(|node| cluster.stop(node))).await;
+        for partition in 0..6 {
+            let record = ProducerRecord::new(TOPIC).partition(partition).value("tea");
+            producer.send(record).await.unwrap().await.unwrap();
+        }
+        for consumer in &consumers {
+            let mut count = 0;
+            eventually("all records arrive", async || {
+                count += consumer.poll(Duration::from_millis(100)).await.unwrap().len();
+                (count == 6).then_some(()).ok_or(count)
+            })
+            .await;
+        }
     }
 }

@@ -12,7 +12,9 @@ use tonic::transport::Channel;
 use waymark_client::{Clock as _, NewTopic, SchemaDefinition, SchemaType, SystemClock};
 use waymark_node::mutants;
 use waymark_proto::batch::{Compression, PlainRecord, encode};
+use waymark_proto::v1::app_service_client::AppServiceClient;
 use waymark_proto::v1::change_mirror_request::Change;
+use waymark_proto::v1::ticket_request::Purpose;
 use waymark_proto::v1::{AcknowledgeType, ConfigOp, MembershipStep, OffsetSpec, ResetTo};
 
 use super::calls::{GrpcCall, wire};
@@ -102,11 +104,14 @@ fn of_cluster() -> GrpcRows {
 fn of_records(id: &Bytes) -> GrpcRows {
     let batches = || vec![wire!(ProduceBatch, topic_id: id.clone(), partition: Some(0), batch: batch())];
     let position = || wire!(FetchPosition, topic_id: id.clone(), partition: Some(0), offset: Some(0));
+    let produce = GrpcCall::new("ProduceService/Produce", &wire!(ProduceRequest, batches: batches()));
+    let relayed = produce.header("waymark-relay", "1").header("waymark-node-id", "2");
     let cursor = wire!(CursorAdd, cursor: 1, position: Some(position()));
     let end = wire!(OffsetQuery, topic: named(TOPIC), partition: Some(0), spec: OffsetSpec::Latest.into());
     let epoch = wire!(EpochQuery, topic: named(TOPIC), partition: Some(0), epoch: Some(0));
     vec![
         row!("write topic", "ProduceService/Produce", ProduceRequest, batches: batches()),
+        Row::new("write topic", relayed),
         row!("write topic", "ProduceService/ProduceStream", ProduceRequest, batches: batches()),
         row!("write topic|idempotent-write cluster", "ProduceService/InitProducer", InitProducerRequest),
         row!("write topic", "RecordService/Append", AppendRequest, topic: named(TOPIC), partition: Some(0), records: vec![wire!(LogRecord)]),
@@ -244,6 +249,34 @@ fn of_schemas() -> GrpcRows {
     ]
 }
 
+/// The subscription precedes the deletion of the consumer group.
+#[rustfmt::skip]
+async fn of_apps(mut admin: AppServiceClient<Channel>) -> GrpcRows {
+    let writer = || Some(Purpose::Writer(WRITER.into()));
+    let ticket = admin.get_ticket(wire!(TicketRequest, purpose: writer())).await.unwrap().into_inner().ticket;
+    let records = vec![wire!(TopicRecord, topic: TOPIC.into(), record: Some(wire!(LogRecord)))];
+    vec![
+        row!("write topic", "AppService/GetTicket", TicketRequest, purpose: Some(Purpose::Topic(TOPIC.into()))),
+        row!("write transactional-id", "AppService/GetTicket", TicketRequest, purpose: writer()),
+        row!("write topic", "AppService/Publish", PublishRequest, topic: TOPIC.into(), records: vec![wire!(LogRecord)]),
+        row!("write transactional-id, write topic", "AppService/Transact", TransactRequest, ticket: ticket, records: records),
+        row!("read topic", "AppService/Read", ReadTopicRequest, topic: TOPIC.into()).showing(RECORD),
+        row!("read group, read topic", "AppService/Subscribe", SubscribeRequest, group: GROUP.into(), topics: vec![TOPIC.into()]),
+    ]
+}
+
+/// These need the share group of the other rows, for a job's ack id.
+#[rustfmt::skip]
+async fn of_app_queues(mut admin: AppServiceClient<Channel>) -> GrpcRows {
+    let take = wire!(TakeRequest, group: GROUP.into(), topic: TOPIC.into(), wait_ms: 20_000);
+    let job = admin.take(take).await.unwrap().into_inner().records.remove(0);
+    vec![
+        row!("read group, read topic", "AppService/Settle", Outcomes, accept: vec![job.ack_id]),
+        row!("read group, read topic", "AppService/Take", TakeRequest, group: GROUP.into(), topic: TOPIC.into()),
+        row!("read group, read topic", "AppService/Work", WorkRequest, group: GROUP.into(), topics: vec![TOPIC.into()]),
+    ]
+}
+
 /// Each user's channels to all nodes. Handshakes for every call would take most of a test's time.
 type Channels = RefCell<BTreeMap<PathBuf, [Channel; 3]>>;
 
@@ -283,9 +316,11 @@ async fn check_all(granting: Granting) {
     let id = Bytes::from(admin.describe_topic(TOPIC).await.unwrap().id.0.to_vec());
     let schema = SchemaDefinition::new(SchemaType::Avro, "\"int\"", Vec::new());
     admin.register_schema(&format!("{TOPIC}-value"), &schema).await.unwrap();
-    let rows: GrpcRows = [
+    let apps = AppServiceClient::new(nodes.channel_of(1, &nodes.certificates.admin()));
+    let mut rows: GrpcRows = [
         of_cluster(),
         of_records(&id),
+        of_apps(apps.clone()).await,
         of_topics(),
         of_transactions(&id),
         of_mirrors(&id),
@@ -296,17 +331,25 @@ async fn check_all(granting: Granting) {
     .into_iter()
     .flatten()
     .collect();
-    let listed = rows.iter().map(|row| row.call.path.replace("/waymark.v1.", ""));
-    assert_eq!(listed.collect::<BTreeSet<_>>(), methods(), "every call needs a row");
     let channels = Channels::default();
     let mut wrong = Vec::new();
     for row in &rows {
         wrong.extend(check(row, &nodes, &mut users, &channels).await.err());
     }
+    for row in of_app_queues(apps).await {
+        wrong.extend(check(&row, &nodes, &mut users, &channels).await.err());
+        rows.push(row);
+    }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+    let listed = rows.iter().map(|row| row.call.path.replace("/waymark.v1.", ""));
+    assert_eq!(listed.collect::<BTreeSet<_>>(), methods(), "every call needs a row");
 
     let bugs: &[_] = match granting {
-        Granting::ToUsers => &[("read-unchecked", "/Fetch"), ("id-skips-acl", "/GetSchema")],
+        Granting::ToUsers => &[
+            ("read-unchecked", "/Fetch"),
+            ("id-skips-acl", "/GetSchema"),
+            ("own-call-drops-its-caller", "/Transact"),
+        ],
         Granting::ToRoles => &[("role-denial-ignored", "/Fetch")],
         Granting::ByDuties => {
             &[("owner-lists-all", "/ListAcls"), ("operator-grants", "/AlterRole")]
