@@ -1,0 +1,147 @@
+"""Subscriptions, queues and atomic batches, against a scripted node."""
+
+import threading
+
+import pytest
+from grpc import StatusCode
+from scripted_node import PATIENCE_SECONDS, ScriptedNode
+
+import waymark
+from waymark import member
+from waymark.v1.apps_pb2 import Deliveries, Outcomes, Settled
+
+
+def end_stream(node: ScriptedNode, reader: member.Member, code: StatusCode) -> None:
+    """Returns once the package knows of the end."""
+    node.streams[-1].answers.put(code)
+    with reader._changed:
+        assert reader._changed.wait_for(lambda: reader._stream.end, PATIENCE_SECONDS)
+
+
+def test_subscribing_returns_once_it_has_joined_or_is_refused(app: waymark.App, node: ScriptedNode) -> None:
+    node.refusals.extend([StatusCode.UNAVAILABLE, StatusCode.NOT_FOUND, StatusCode.UNAVAILABLE])
+    with pytest.raises(waymark.WaymarkError, match="NOT_FOUND"):
+        app.subscribe("orders", group="billing")
+    with app.subscribe("orders", "refunds", group="billing", window=7, from_latest=True):
+        opening = node.streams[0].opening
+    assert (opening.topics, opening.window, opening.from_latest) == (["orders", "refunds"], 7, True)
+
+
+def test_nothing_of_an_ended_stream_reaches_the_program_or_the_next_one(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.extend([["old-1", "old-2"], ["new"]])
+    with app.subscribe("orders", group="billing") as orders:
+        records = iter(orders)
+        old = next(records)
+        end_stream(node, orders, StatusCode.UNAVAILABLE)
+        new = next(records)
+        old.ack()
+        new.ack()
+    assert (old.value, new.value) == (b"old-1", b"new")
+    assert node.streams[1].next_request().acks == ["new"]
+    assert node.streams[1].next_request() is None
+
+
+def test_a_final_status_ends_the_loop_with_its_error(app: waymark.App, node: ScriptedNode) -> None:
+    with app.subscribe("orders", group="billing") as orders:
+        end_stream(node, orders, StatusCode.PERMISSION_DENIED)
+        with pytest.raises(waymark.WaymarkError, match="PERMISSION_DENIED"):
+            next(iter(orders))
+    assert len(node.streams) == 1
+
+
+def test_a_silent_stream_is_replaced(app: waymark.App, node: ScriptedNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    with app.subscribe("orders", group="billing") as orders:
+        monkeypatch.setattr(member, "SILENCE_SECONDS", 0.5)
+        node.first_records.extend([["tea"]] * 10)
+        assert next(iter(orders)).value == b"tea"
+    assert node.streams[0].next_request() is None
+
+
+def test_leaving_without_an_ok_is_reported_but_hides_no_other_error(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.extend([["tea"], ["tea"]])
+    with pytest.raises(waymark.OutcomeUnknown, match="come again"), app.subscribe("orders", group="a") as orders:
+        node.streams[0].closing = StatusCode.UNAVAILABLE
+        next(iter(orders)).ack()
+    with pytest.raises(KeyError), app.subscribe("orders", group="a") as orders:
+        node.streams[1].closing = StatusCode.UNAVAILABLE
+        next(iter(orders)).ack()
+        raise KeyError
+
+
+def test_another_thread_or_idleness_ends_the_loop(app: waymark.App) -> None:
+    with app.subscribe("orders", group="billing") as orders:
+        threading.Timer(0.05, orders.stop).start()
+        assert list(orders) == []
+    with app.work("jobs", group="workers", idle_seconds=0.05) as jobs:
+        assert list(jobs) == []
+
+
+def test_leaving_releases_only_the_unsettled_jobs_that_the_program_saw(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.append(["done", "failed", "unseen"])
+    with pytest.raises(KeyError), app.work("jobs", group="workers", window=3) as jobs:
+        for job in jobs:
+            if job.value == b"failed":
+                raise KeyError
+            job.accept()
+    stream = node.streams[0]
+    assert [stream.next_request().outcomes for _ in "12"] == [Outcomes(accept=["done"]), Outcomes(release=["failed"])]
+    assert stream.next_request() is None
+
+
+def test_each_outcome_learns_whether_it_was_confirmed(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.append(["a", "b", "c"])
+    with pytest.raises(waymark.OutcomeUnknown), app.work("jobs", group="workers", window=3) as jobs:
+        first, second, third = (job for _, job in zip("123", jobs, strict=False))
+        first.renew()
+        results = [first.accept(), second.reject(), second.accept(), third.accept()]
+        node.streams[0].answers.put(Deliveries(settled=Settled(confirmed=["b"], unconfirmed=["a"])))
+        assert node.streams[0].next_request().outcomes == Outcomes(renew=["a"])
+        end_stream(node, jobs, StatusCode.UNAVAILABLE)
+    assert [result.result(0) for result in results] == [False, True, False, False]
+
+
+def test_a_batch_is_acknowledged_only_after_its_transaction(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.extend([["a", "b"], ["c"]])
+    node.steps.extend([StatusCode.UNAVAILABLE, StatusCode.ABORTED])
+    with app.subscribe("orders", group="invoicing", writer="invoicing-1") as orders:
+        batches = orders.batches()
+        assert not next(batches).transact("invoices", ["x"])
+        assert next(batches).transact({"invoices": ["y"], "audit": ["z"]})
+    assert [(it.writer, it.aborted_ticket) for it in node.ticket_requests] == [("invoicing-1", ""), ("", "t1")]
+    assert [(it.ticket, it.consumed) for it in node.writes] == [("t1", ["a", "b"]), ("t1", ["a", "b"]), ("t2", ["c"])]
+    assert [it.topic for it in node.writes[2].records] == ["invoices", "audit"]
+    assert node.streams[0].next_request() is None
+    assert node.streams[1].next_request().acks == ["c"]
+
+
+def test_after_an_unknown_outcome_the_offsets_decide(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.extend([["a"], ["b"]])
+    node.steps.extend([StatusCode.UNAVAILABLE, StatusCode.PERMISSION_DENIED])
+    with app.subscribe("orders", group="invoicing", writer="invoicing-1") as orders:
+        batch = next(orders.batches())
+        with pytest.raises(waymark.OutcomeUnknown):
+            batch.transact("invoices", ["x"])
+        assert not batch.transact("invoices", ["x"])
+        assert next(orders.batches()).transact("invoices", ["y"])
+    assert [write.ticket for write in node.writes] == ["t1", "t1", "t2"]
+
+
+def test_a_replaced_writer_never_takes_its_name_back(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.append(["a"])
+    node.steps.append(StatusCode.FAILED_PRECONDITION)
+    with app.subscribe("orders", group="invoicing", writer="invoicing-1") as orders:
+        batch = next(orders.batches())
+        for _ in range(2):
+            with pytest.raises(waymark.WaymarkError, match="FAILED_PRECONDITION"):
+                batch.transact("invoices", ["x"])
+    assert len(node.ticket_requests) == 1
+
+
+def test_a_writer_cannot_skip_a_transaction(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.append(["a"])
+    with app.subscribe("orders", group="invoicing", writer="invoicing-1") as orders:
+        batches = orders.batches()
+        with pytest.raises(TypeError, match="commits nothing"):
+            next(batches).ack()
+        with pytest.raises(TypeError, match="not consumed"):
+            next(batches)

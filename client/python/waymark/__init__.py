@@ -1,0 +1,23 @@
+"""Publish, subscribe, work queues and write atomically, through one address of a Waymark cluster."""
+
+from .app import App, connect
+from .errors import OutcomeUnknown, WaymarkError
+from .queue import Job, Queue
+from .records import Message, Page, Placement, Record
+from .subscription import Batch, Delivery, Subscription
+
+__all__ = [
+    "App",
+    "Batch",
+    "Delivery",
+    "Job",
+    "Message",
+    "OutcomeUnknown",
+    "Page",
+    "Placement",
+    "Queue",
+    "Record",
+    "Subscription",
+    "WaymarkError",
+    "connect",
+]

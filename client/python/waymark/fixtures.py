@@ -1,0 +1,85 @@
+"""Fixtures for pytest, which give each test a cluster of its own."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+import pytest
+
+from .app import App, connect
+
+VARIABLES = ("BOOTSTRAP", "KAFKA_BOOTSTRAP", "REGISTRY_URL", "CONSOLE_URL", "HTTP_URL")
+MARK = "waymark-addresses"
+# `cat` ends with its input, so the cluster also goes if pytest is killed.
+HOLD = f"echo {MARK} " + " ".join(f'"$WAYMARK_{name}"' for name in VARIABLES) + "; exec cat"
+PATIENCE_SECONDS = 60
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """A temporary cluster and its addresses."""
+
+    program: str
+    bootstrap: str
+    kafka_bootstrap: str
+    registry_url: str
+    console_url: str
+    http_url: str
+
+    def run(self, *arguments: str) -> str:
+        """Runs a command against this cluster, such as `run("topic", "create", "orders")`, and returns its output."""
+        variables = {**os.environ, "WAYMARK_BOOTSTRAP": self.bootstrap, "WAYMARK_PROFILE": ""}
+        command = [self.program, *arguments]
+        ran = subprocess.run(command, env=variables, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        if ran.returncode != 0:
+            raise RuntimeError(f"{command} has exited with {ran.returncode}: {ran.stderr}")
+        return ran.stdout
+
+
+@contextmanager
+def temporary_cluster(*options: str, program: str = "waymark") -> Iterator[Cluster]:
+    """Runs `waymark dev --temporary` with further options, for a fixture of your own."""
+    path = shutil.which(program)
+    if path is None:
+        raise RuntimeError(f"{program} is not found: put it on the PATH, or give pytest --waymark-program=FILE")
+    command = [path, "dev", "--temporary", *options, "--", "sh", "-c", HOLD]
+    with (
+        tempfile.TemporaryFile("w+") as log,
+        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True) as process,
+    ):
+        try:
+            line = next((line for line in process.stdout or () if line.startswith(MARK)), None)
+            if line is None:
+                log.seek(0)
+                raise RuntimeError(f"`waymark dev --temporary` has started no cluster: {log.read()}")
+            yield Cluster(path, *line.rstrip("\n").split(" ")[1:])
+        finally:
+            try:
+                process.communicate(timeout=PATIENCE_SECONDS)
+            finally:
+                process.kill()
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--waymark-program", default="waymark", metavar="FILE", help="the program of Waymark's fixtures")
+
+
+@pytest.fixture
+def waymark_cluster(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
+    """An empty cluster. Its addresses are also in the environment, where `waymark.connect()` finds them."""
+    monkeypatch.delenv("WAYMARK_PROFILE", raising=False)
+    with temporary_cluster(program=pytestconfig.getoption("waymark_program")) as cluster:
+        for name in VARIABLES:
+            monkeypatch.setenv(f"WAYMARK_{name}", getattr(cluster, name.lower()))
+        yield cluster
+
+
+@pytest.fixture
+def waymark_app(waymark_cluster: Cluster) -> Iterator[App]:
+    """A connection to the test's cluster."""
+    with connect(waymark_cluster.bootstrap) as app:
+        yield app

@@ -1,0 +1,171 @@
+from waymark.v1 import records_pb2 as _records_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class TicketRequest(_message.Message):
+    __slots__ = ("topic", "writer", "aborted_ticket")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    WRITER_FIELD_NUMBER: _ClassVar[int]
+    ABORTED_TICKET_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    writer: str
+    aborted_ticket: str
+    def __init__(self, topic: _Optional[str] = ..., writer: _Optional[str] = ..., aborted_ticket: _Optional[str] = ...) -> None: ...
+
+class Ticket(_message.Message):
+    __slots__ = ("ticket",)
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    ticket: str
+    def __init__(self, ticket: _Optional[str] = ...) -> None: ...
+
+class PublishRequest(_message.Message):
+    __slots__ = ("topic", "ticket", "retry", "records")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    RETRY_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    ticket: str
+    retry: bool
+    records: _containers.RepeatedCompositeFieldContainer[_records_pb2.LogRecord]
+    def __init__(self, topic: _Optional[str] = ..., ticket: _Optional[str] = ..., retry: bool = ..., records: _Optional[_Iterable[_Union[_records_pb2.LogRecord, _Mapping]]] = ...) -> None: ...
+
+class Placement(_message.Message):
+    __slots__ = ("partition", "offset", "duplicate")
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    DUPLICATE_FIELD_NUMBER: _ClassVar[int]
+    partition: int
+    offset: int
+    duplicate: bool
+    def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., duplicate: bool = ...) -> None: ...
+
+class Published(_message.Message):
+    __slots__ = ("ticket", "placements")
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    PLACEMENTS_FIELD_NUMBER: _ClassVar[int]
+    ticket: str
+    placements: _containers.RepeatedCompositeFieldContainer[Placement]
+    def __init__(self, ticket: _Optional[str] = ..., placements: _Optional[_Iterable[_Union[Placement, _Mapping]]] = ...) -> None: ...
+
+class TopicRecord(_message.Message):
+    __slots__ = ("topic", "record")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    record: _records_pb2.LogRecord
+    def __init__(self, topic: _Optional[str] = ..., record: _Optional[_Union[_records_pb2.LogRecord, _Mapping]] = ...) -> None: ...
+
+class TransactRequest(_message.Message):
+    __slots__ = ("ticket", "records", "consumed")
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    CONSUMED_FIELD_NUMBER: _ClassVar[int]
+    ticket: str
+    records: _containers.RepeatedCompositeFieldContainer[TopicRecord]
+    consumed: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, ticket: _Optional[str] = ..., records: _Optional[_Iterable[_Union[TopicRecord, _Mapping]]] = ..., consumed: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class SubscribeRequest(_message.Message):
+    __slots__ = ("group", "topics", "window", "from_latest", "atomic", "acks")
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    WINDOW_FIELD_NUMBER: _ClassVar[int]
+    FROM_LATEST_FIELD_NUMBER: _ClassVar[int]
+    ATOMIC_FIELD_NUMBER: _ClassVar[int]
+    ACKS_FIELD_NUMBER: _ClassVar[int]
+    group: str
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    window: int
+    from_latest: bool
+    atomic: bool
+    acks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., window: _Optional[int] = ..., from_latest: bool = ..., atomic: bool = ..., acks: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class WorkRequest(_message.Message):
+    __slots__ = ("group", "topics", "window", "outcomes")
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    WINDOW_FIELD_NUMBER: _ClassVar[int]
+    OUTCOMES_FIELD_NUMBER: _ClassVar[int]
+    group: str
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    window: int
+    outcomes: Outcomes
+    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., window: _Optional[int] = ..., outcomes: _Optional[_Union[Outcomes, _Mapping]] = ...) -> None: ...
+
+class TakeRequest(_message.Message):
+    __slots__ = ("group", "topic", "max_records", "wait_ms")
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    MAX_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    group: str
+    topic: str
+    max_records: int
+    wait_ms: int
+    def __init__(self, group: _Optional[str] = ..., topic: _Optional[str] = ..., max_records: _Optional[int] = ..., wait_ms: _Optional[int] = ...) -> None: ...
+
+class Outcomes(_message.Message):
+    __slots__ = ("accept", "release", "reject", "renew")
+    ACCEPT_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    REJECT_FIELD_NUMBER: _ClassVar[int]
+    RENEW_FIELD_NUMBER: _ClassVar[int]
+    accept: _containers.RepeatedScalarFieldContainer[str]
+    release: _containers.RepeatedScalarFieldContainer[str]
+    reject: _containers.RepeatedScalarFieldContainer[str]
+    renew: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, accept: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., reject: _Optional[_Iterable[str]] = ..., renew: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class Settled(_message.Message):
+    __slots__ = ("confirmed", "unconfirmed")
+    CONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    UNCONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    confirmed: _containers.RepeatedScalarFieldContainer[str]
+    unconfirmed: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, confirmed: _Optional[_Iterable[str]] = ..., unconfirmed: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ReadTopicRequest(_message.Message):
+    __slots__ = ("topic", "cursor", "from_latest", "max_records", "wait_ms")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    FROM_LATEST_FIELD_NUMBER: _ClassVar[int]
+    MAX_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    cursor: str
+    from_latest: bool
+    max_records: int
+    wait_ms: int
+    def __init__(self, topic: _Optional[str] = ..., cursor: _Optional[str] = ..., from_latest: bool = ..., max_records: _Optional[int] = ..., wait_ms: _Optional[int] = ...) -> None: ...
+
+class Delivery(_message.Message):
+    __slots__ = ("topic", "partition", "record", "ack_id", "delivery_count")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
+    ACK_ID_FIELD_NUMBER: _ClassVar[int]
+    DELIVERY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    partition: int
+    record: _records_pb2.LogRecord
+    ack_id: str
+    delivery_count: int
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., record: _Optional[_Union[_records_pb2.LogRecord, _Mapping]] = ..., ack_id: _Optional[str] = ..., delivery_count: _Optional[int] = ...) -> None: ...
+
+class Deliveries(_message.Message):
+    __slots__ = ("records", "settled", "cursor", "lock_ms")
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    SETTLED_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    LOCK_MS_FIELD_NUMBER: _ClassVar[int]
+    records: _containers.RepeatedCompositeFieldContainer[Delivery]
+    settled: Settled
+    cursor: str
+    lock_ms: int
+    def __init__(self, records: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., settled: _Optional[_Union[Settled, _Mapping]] = ..., cursor: _Optional[str] = ..., lock_ms: _Optional[int] = ...) -> None: ...
