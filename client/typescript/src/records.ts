@@ -1,0 +1,88 @@
+// Records as a program writes and reads them, and their form on the wire.
+
+import { create } from '@bufbuild/protobuf';
+import type { Delivery } from './generated/waymark/v1/apps_pb.js';
+import { type LogRecord, LogRecordSchema } from './generated/waymark/v1/records_pb.js';
+
+/** Text is stored as UTF-8. */
+export type Data = Uint8Array | string | null;
+
+export interface NewRecord {
+  /** null is a tombstone. */
+  value: Data;
+  key?: Data;
+  headers?: Record<string, Data> | [string, Data][];
+  timestampMs?: number;
+}
+
+/** Bytes or text stand for a record with that value and no key. */
+export type Writable = NewRecord | Uint8Array | string;
+
+export interface Placement {
+  partition: number;
+  /** null: an earlier attempt has stored the record, and the node has forgotten where. */
+  offset: number | null;
+}
+
+/** A stored record. */
+export interface Message {
+  topic: string;
+  partition: number;
+  offset: number;
+  key: Buffer | null;
+  value: Buffer | null;
+  headers: [string, Buffer | null][];
+  timestampMs: number;
+}
+
+export interface Page {
+  records: Message[];
+  /** The position after these records. */
+  cursor: string;
+}
+
+export function encode(given: Writable): LogRecord {
+  const record: NewRecord = typeof given === 'string' || given instanceof Uint8Array ? { value: given } : given;
+  // A forgotten value would delete its key from a compacted topic.
+  if (record?.value === undefined) throw new TypeError('a record needs a value: give null for a tombstone');
+  const { key, value, headers = [], timestampMs } = record;
+  if (timestampMs !== undefined && !Number.isSafeInteger(timestampMs)) {
+    throw new TypeError('timestampMs must be a whole number, as Date.now() gives');
+  }
+  const pairs = Array.isArray(headers) ? headers : Object.entries(headers);
+  return create(LogRecordSchema, {
+    key: copyOf(key),
+    value: copyOf(value),
+    headers: pairs.map(([name, data]) => ({ key: name, value: copyOf(data) })),
+    timestampMs: timestampMs === undefined ? undefined : BigInt(timestampMs),
+  });
+}
+
+export function decode({ topic, partition, record = create(LogRecordSchema) }: Delivery): Message {
+  return {
+    topic,
+    partition,
+    offset: Number(record.offset),
+    key: asBuffer(record.key),
+    value: asBuffer(record.value),
+    headers: record.headers.map(({ key, value }) => [key, asBuffer(value)]),
+    timestampMs: Number(record.timestampMs),
+  };
+}
+
+/** Returns at least the record's bytes in a request. */
+export function sizeOf({ key, value, headers }: LogRecord): number {
+  const sizes = headers.map((header) => Buffer.byteLength(header.key) + (header.value?.length ?? 0) + 16);
+  return sizes.reduce((sum, size) => sum + size, (key?.length ?? 0) + (value?.length ?? 0) + 32);
+}
+
+/** The program may reuse its buffer, and a retry must send the same bytes. */
+function copyOf(data: Data | undefined): Uint8Array | undefined {
+  if (data == null) return undefined;
+  if (typeof data === 'string' || data instanceof Uint8Array) return Buffer.from(data);
+  throw new TypeError(`a key or a value is bytes or text, not ${typeof data}: encode it, as JSON.stringify does`);
+}
+
+function asBuffer(bytes: Uint8Array | undefined): Buffer | null {
+  return bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) : null;
+}

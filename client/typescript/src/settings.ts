@@ -1,0 +1,97 @@
+// Addresses and credentials, from arguments or from the variables and profiles that the commands read.
+
+import { readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { type ChannelCredentials, credentials, Metadata } from '@grpc/grpc-js';
+
+export interface ConnectOptions {
+  /** A file of settings, as `--profile` takes it. The other options override it. */
+  profile?: string;
+  /** Any file or credential below turns it on too. */
+  tls?: boolean;
+  caFile?: string;
+  certificateFile?: string;
+  keyFile?: string;
+  user?: string;
+  password?: string;
+  /** A function is asked before each attempt. */
+  token?: string | (() => string | Promise<string>);
+  tokenFile?: string;
+  /** How long a call is repeated. The default is two minutes. */
+  retryMs?: number;
+}
+
+type Given = ConnectOptions & { address?: string };
+export type Settings = ConnectOptions & { addresses: string[]; retryMs: number };
+
+const PROFILE_KEYS = new Map<string, Exclude<keyof Given, 'tls' | 'retryMs'>>([
+  ['bootstrap.servers', 'address'],
+  ['sasl.username', 'user'],
+  ['sasl.password', 'password'],
+  ['ssl.ca.location', 'caFile'],
+  ['ssl.certificate.location', 'certificateFile'],
+  ['ssl.key.location', 'keyFile'],
+  ['sasl.oauthbearer.token.location', 'tokenFile'],
+]);
+
+/** The environment's credential never goes to an address that the program names. */
+export function resolveSettings(address: string | undefined, options: ConnectOptions): Settings {
+  const environment = address === undefined ? process.env : {};
+  const profile = options.profile ?? environment.WAYMARK_PROFILE;
+  const own = Object.entries({ ...options, address: address ?? (environment.WAYMARK_BOOTSTRAP || undefined) });
+  const given: Given = profile ? readProfile(profile) : {};
+  Object.assign(given, Object.fromEntries(own.filter(([, value]) => value !== undefined)));
+  const addresses = (given.address ?? '127.0.0.1:7001').split(',').map((one) => one.trim());
+  if (!addresses.every((one) => /^[^/]+:\d+$/.test(one))) {
+    throw new TypeError(`"${given.address}" is no address: write HOST:PORT, or several with commas`);
+  }
+  if (count(given.certificateFile, given.keyFile) === 1) {
+    throw new TypeError('a client certificate needs both certificateFile and keyFile');
+  }
+  if (count(given.user, given.password) === 1) throw new TypeError('a login needs both user and password');
+  if (count(given.user, given.token, given.tokenFile) > 1) {
+    throw new TypeError('user, token and tokenFile are different credentials: give one of them');
+  }
+  return { retryMs: 120_000, ...given, addresses };
+}
+
+/** Reads the files anew, because certificates get renewed. */
+export function channelCredentials(settings: Settings): ChannelCredentials {
+  const files = [settings.caFile, settings.keyFile, settings.certificateFile];
+  const usesTls = settings.tls || count(...files, settings.user, settings.token, settings.tokenFile) > 0;
+  const [ca, key, certificate] = files.map((file) => (file === undefined ? null : readFileSync(file)));
+  return usesTls ? credentials.createSsl(ca, key, certificate) : credentials.createInsecure();
+}
+
+export async function metadata({ user, password, token, tokenFile }: Settings): Promise<Metadata> {
+  const headers = new Metadata();
+  const login = Buffer.from(`${user}:${password}`).toString('base64');
+  if (user !== undefined) headers.set('authorization', `Basic ${login}`);
+  if (tokenFile !== undefined) token = readFileSync(tokenFile, 'utf8');
+  if (typeof token === 'function') token = await token();
+  if (token !== undefined) headers.set('authorization', `Bearer ${token.trim()}`);
+  return headers;
+}
+
+function count(...values: unknown[]): number {
+  return values.filter((value) => value !== undefined).length;
+}
+
+function readProfile(path: string): Given {
+  const found: Given = {};
+  for (const [index, line] of readFileSync(path, 'utf8').split(/\r\n?|\n/).entries()) {
+    if (/^\s*([#!]|$)/.test(line)) continue;
+    const [, key, value] = /^\s*([^=]*?)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
+    // No error quotes a line, which may hold a password.
+    if (key === undefined || value === undefined) {
+      throw new TypeError(`${path}: line ${index + 1} is not KEY=VALUE, such as sasl.username=billing`);
+    }
+    if (key.startsWith('oidc.')) {
+      throw new TypeError(`${path}: only commands log in by oidc.*; set sasl.oauthbearer.token.location instead`);
+    }
+    if (key === 'security.protocol') found.tls = value.toUpperCase() !== 'PLAINTEXT';
+    const name = PROFILE_KEYS.get(key);
+    if (name) found[name] = key.endsWith('.location') ? resolve(dirname(path), value) : value;
+  }
+  return found;
+}
