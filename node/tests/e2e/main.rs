@@ -15,6 +15,7 @@ macro_rules! skipped {
 
 mod admin;
 mod allowances;
+mod app_packages;
 mod application_tests;
 mod apps;
 mod audit_topic;
