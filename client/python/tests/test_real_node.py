@@ -70,6 +70,13 @@ def test_a_bad_record_harms_nobody_else(waymark_cluster: Cluster, waymark_app: w
     assert values(waymark_app, "orders") == [b"%02d" % number for number in range(30)]
 
 
+def test_a_ticket_that_has_become_stale_is_replaced(waymark_cluster: Cluster, waymark_app: waymark.App) -> None:
+    waymark_app.publish("orders", value="tea")
+    waymark_cluster.run("topic", "alter", "orders", "--set", "max.message.bytes=1000")
+    waymark_app.publish("orders", [bytes(100)] * 50)
+    assert len(values(waymark_app, "orders")) == 51
+
+
 def test_a_forked_child_publishes_beside_its_parent(waymark_cluster: Cluster, waymark_app: waymark.App) -> None:
     waymark_cluster.run("topic", "create", "orders", "--partitions", "1")
     subprocess.run([sys.executable, "-c", FORKING_PROGRAM], check=True, timeout=120)

@@ -83,6 +83,7 @@ class Publisher:
 
     def _send(self, calls: list[Call]) -> None:
         records = [record for call in calls for record in call.records]
+        has_old_ticket = bool(self._ticket)
         try:
             placements = iter(self._request(records, max(call.deadline for call in calls)))
         except Exception as error:
@@ -90,6 +91,9 @@ class Publisher:
                 # Halving finds the bad record with few requests, each of which costs a ticket.
                 self._send(calls[: len(calls) // 2])
                 self._send(calls[len(calls) // 2 :])
+            elif has_old_ticket and _has_stored_nothing(error):
+                # The ticket may be at fault: it holds the topic's id and limits as they were.
+                self._send(calls)
             else:
                 for call in calls:
                     call.outcome = error

@@ -68,6 +68,7 @@ export class Publisher {
   }
 
   async #send(calls: Call[]): Promise<void> {
+    const hasOldTicket = this.#ticket !== '';
     try {
       const placements = await this.#request(calls.flatMap((call) => call.records), calls.at(-1)!.deadline);
       let next = 0;
@@ -78,6 +79,9 @@ export class Publisher {
         // Halving finds the bad record with few requests, each of which costs a ticket.
         await this.#send(calls.slice(0, calls.length >> 1));
         await this.#send(calls.slice(calls.length >> 1));
+      } else if (hasOldTicket && hasStoredNothing) {
+        // The ticket may be at fault: it holds the topic's id and limits as they were.
+        await this.#send(calls);
       } else {
         for (const call of calls) call.reject(error);
       }

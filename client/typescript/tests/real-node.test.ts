@@ -49,6 +49,12 @@ test('bad records harm nobody else', async () => {
   assert.deepEqual(stored.sort(), good.map(({ value }) => value).sort());
 });
 
+test('a ticket that has become stale is replaced', async () => {
+  await app.publish('lowered', 'tea');
+  waymark('topic alter lowered --set max.message.bytes=1000');
+  assert.equal((await app.publish('lowered', Array<Buffer>(50).fill(Buffer.alloc(100)))).length, 50);
+});
+
 test('a group resumes after its last acknowledgement', async () => {
   waymark('topic create orders --partitions 1');
   await app.publish('orders', ['a', 'b', 'c', 'd']);
