@@ -18,6 +18,8 @@ def test_the_manual(language: str, waymark_cluster: Cluster, waymark_app: waymar
     output = tmp_path / "output"
     (preparation,) = examples(language, "sh").values()
     run(["sh", "-ec", preparation])
+    # Reading creates no topic, and this test may read before the example writes.
+    waymark_cluster.run("topic", "create", "invoices")
 
     def printed() -> list[str]:
         return sorted(output.read_text().splitlines())

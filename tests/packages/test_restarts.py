@@ -25,15 +25,16 @@ def reports(folder: Path, *languages: str) -> Reports:
     return [(step, order) for step, order in (line.split() for line in lines)]
 
 
-def counted(folder: Path, step: str, *languages: str) -> Counter[str]:
-    return Counter(order for done, order in reports(folder, *(languages or LANGUAGES)) if done == step)
+def counted(folder: Path, step: str) -> Counter[str]:
+    return Counter(order for done, order in reports(folder, *LANGUAGES) if done == step)
 
 
 def await_progress(folder: Path) -> None:
     """Waits until each shop has done each step a few more times, so that all its streams are open."""
 
     def totals() -> list[int]:
-        return [counted(folder, step, language).total() for step in STEPS for language in LANGUAGES]
+        shops = [Counter(step for step, _ in reports(folder, language)) for language in LANGUAGES]
+        return [steps[step] for step in STEPS for steps in shops]
 
     goals = [total + STEPS_BETWEEN_FAULTS for total in totals()]
     wait_until(lambda: all(map(int.__ge__, totals(), goals)), f"{STEPS} of {LANGUAGES} reach {goals}")
