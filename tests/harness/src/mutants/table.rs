@@ -342,8 +342,8 @@ pub const TABLE: &[Mutant] = &[
     mutant("renewal-stops", "G12", Profile::AppCases, Says("a failed delivery"), 1),
     mutant("surplus-is-released", "G12", Profile::AppCases, Says("a failed delivery"), 1),
     mutant("old-leaders-ack-settles", "G12", Profile::AppCases, Says("ack id settles"), 1),
-    mutant("stop-skips-the-drain", "G5", Profile::AppRestarts, Says("has repeated order"), 1),
-    mutant("partial-publish-succeeds", "G1", Profile::AppFaults, Says("acknowledged order"), 1),
+    mutant("stop-skips-the-drain", "G5", Profile::AppCases, Says("stop repeats records"), 1),
+    mutant("partial-publish-succeeds", "G1", Profile::AppCases, Says("record is lost"), 1),
     mutant("cold-page-skipped", "G10", Profile::Tiering, Breaks("G10"), 460_023),
 ];
 

@@ -20,8 +20,9 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     name: "app-cases",
     description: "Callers of `AppService` repeat a request after partitions were added, reuse a \
         ticket, acknowledge out of order, begin at the end, repeat and abort an atomic write, hold \
-        a job beyond its lock time, and settle the delivery of a former leader.",
-    fault_kinds: &[FaultKind::Members, FaultKind::Moves],
+        a job beyond its lock time, settle the delivery of a former leader, acknowledge at a node \
+        that stops, and publish while a leader is down.",
+    fault_kinds: &[FaultKind::Members, FaultKind::Moves, FaultKind::Down],
     pace: Pace::STEADY,
     ..Scenario::of(Steps::Fixed(run))
 };
@@ -29,7 +30,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 /// A stream that is silent for so long has delivered all that it may.
 const SILENCE: Duration = Duration::from_millis(1_200);
 
-type Checked<T = ()> = Result<T, Status>;
+type CaseResult<T = ()> = Result<T, Status>;
 
 fn run(sim: &mut SimRun) -> Result<(), Broken> {
     repeated_request(sim)?;
@@ -42,12 +43,14 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     create_topic(sim, "app-jobs", 3)?;
     create_queue(sim, "app-jobs")?;
     step(sim, slow_worker)?;
-    former_leader(sim)
+    former_leader(sim)?;
+    stopped_node(sim)?;
+    crashed_leader(sim)
 }
 
 fn step<T: 'static>(
     sim: &mut SimRun,
-    case: impl AsyncFnOnce(&mut AppCaller) -> Checked<T> + 'static,
+    case: impl AsyncFnOnce(&mut AppCaller) -> CaseResult<T> + 'static,
 ) -> Result<T, Broken> {
     let mut caller = caller(sim);
     let outcome =
@@ -55,7 +58,7 @@ fn step<T: 'static>(
     outcome.map_err(|status| Broken(status.message().to_owned()))
 }
 
-fn same<T: PartialEq + Debug>(found: &T, expected: &T, otherwise: &str) -> Checked {
+fn same<T: PartialEq + Debug>(found: &T, expected: &T, otherwise: &str) -> CaseResult {
     let wrong = || Status::internal(format!("{otherwise}: {found:?} instead of {expected:?}"));
     (found == expected).then_some(()).ok_or_else(wrong)
 }
@@ -79,7 +82,7 @@ fn subscription(topic: &str) -> v1::SubscribeRequest {
     }
 }
 
-async fn delivered<Q>(stream: &mut AppStream<Q>) -> Checked<Vec<v1::Delivery>> {
+async fn delivered<Q>(stream: &mut AppStream<Q>) -> CaseResult<Vec<v1::Delivery>> {
     let mut all = Vec::new();
     loop {
         match stream.next(SILENCE).await? {
@@ -115,7 +118,7 @@ fn repeated_request(sim: &mut SimRun) -> Result<(), Broken> {
     })
 }
 
-async fn acknowledged_out_of_order(caller: &mut AppCaller) -> Checked {
+async fn acknowledged_out_of_order(caller: &mut AppCaller) -> CaseResult {
     caller.publish("app-acks", "", keyed(0..4)).await?;
     let mut stream = caller.subscribe(&subscription("app-acks")).await?;
     let first = delivered(&mut stream).await?;
@@ -130,7 +133,7 @@ async fn acknowledged_out_of_order(caller: &mut AppCaller) -> Checked {
     stream.close().await.map(drop)
 }
 
-async fn atomic_write(caller: &mut AppCaller) -> Checked {
+async fn atomic_write(caller: &mut AppCaller) -> CaseResult {
     caller.publish("app-atomic", "", keyed(0..3)).await?;
     let atomic = v1::SubscribeRequest { atomic: true, ..subscription("app-atomic") };
     let ids =
@@ -189,7 +192,7 @@ fn worker(topic: &str, window: i32) -> v1::WorkRequest {
 }
 
 /// The worker waits at all leaders, so several of them give it a job at once.
-async fn slow_worker(caller: &mut AppCaller) -> Checked {
+async fn slow_worker(caller: &mut AppCaller) -> CaseResult {
     let mut stream = caller.work(&worker("app-jobs", 1)).await?;
     sleep(SILENCE).await;
     caller.publish("app-jobs", "", keyed(0..9)).await?;
@@ -237,5 +240,55 @@ fn former_leader(sim: &mut SimRun) -> Result<(), Broken> {
         let settled = caller.settle(v1::Outcomes { release, ..Default::default() }).await?;
         same(&settled.confirmed.len(), &0, "a former leader's ack id settles")?;
         stream.close().await.map(drop)
+    })
+}
+
+/// The handler takes longer than a node without streams needs to stop.
+fn stopped_node(sim: &mut SimRun) -> Result<(), Broken> {
+    const TOPIC: &str = "app-drain";
+    create_topic(sim, TOPIC, 1)?;
+    let node = sim.hosts.any_node();
+    let mut at_node = AppCaller(sim.cluster.caller_at(node));
+    let (mut stream, records) = step(sim, async move |caller| {
+        caller.publish(TOPIC, "", keyed(0..3)).await?;
+        let mut stream = at_node.subscribe(&subscription(TOPIC)).await?;
+        delivered(&mut stream).await.map(|records| (stream, records))
+    })?;
+    sim.hosts.client(async move {
+        sleep(SILENCE * 3).await;
+        stream.send(acks(records.into_iter().map(|record| record.ack_id)));
+        let _until_it_ends = delivered(&mut stream).await;
+    });
+    sim.hosts.stop(node)?;
+    sim.hosts.restart(&[node]);
+    sim.wait_until_whole()?;
+    step(sim, async |caller| {
+        let mut stream = caller.subscribe(&subscription(TOPIC)).await?;
+        caller.publish(TOPIC, "", keyed(3..4)).await?;
+        let mut next = Vec::new();
+        while next.is_empty() {
+            next = delivered(&mut stream).await?;
+        }
+        same(&numbers(&next), &vec![3], "a planned stop repeats records")?;
+        stream.close().await.map(drop)
+    })
+}
+
+fn crashed_leader(sim: &mut SimRun) -> Result<(), Broken> {
+    const TOPIC: &str = "app-crash";
+    create_topic(sim, TOPIC, 3)?;
+    let ticket = step(sim, async |caller| caller.ticket(Purpose::Topic(TOPIC.to_owned())).await)?;
+    let leader = sim.cluster.leader_of(TOPIC, 0).unwrap_or(1);
+    let mut at_other = AppCaller(sim.cluster.caller_at(leader % 3 + 1));
+    sim.hosts.crash(leader);
+    step(sim, async move |_| at_other.publish(TOPIC, &ticket, keyed(0..20)).await)?;
+    sim.hosts.restart(&[leader]);
+    sim.wait_until_whole()?;
+    step(sim, async |caller| {
+        same(
+            &numbers(&caller.read_all(TOPIC).await?),
+            &(0..20).collect(),
+            "a published record is lost",
+        )
     })
 }

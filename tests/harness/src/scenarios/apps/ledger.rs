@@ -11,7 +11,7 @@ use super::callers::number_of;
 pub(super) const PER_PUBLISHER: u64 = 1_000_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct AppLedger {
     /// The acknowledged orders, with the partition and the offset of their placement.
     pub(super) published: BTreeMap<u64, (i32, Option<i64>)>,
     /// How often the consumer group has handled each order.
@@ -27,7 +27,7 @@ pub(super) struct Ledger {
     pub(super) is_over: bool,
 }
 
-impl Ledger {
+impl AppLedger {
     /// Names a kind of program that has yet to get an acknowledged order.
     pub(super) fn unfinished(&self) -> Option<String> {
         let missing = |what: &str, has: &dyn Fn(&u64) -> bool| {
@@ -98,8 +98,10 @@ mod tests {
             };
             Vec::from_iter(orders.iter().map(delivery))
         };
-        let ledger =
-            Ledger { published: [(1, (0, None)), (2, (0, None))].into(), ..Ledger::default() };
+        let ledger = AppLedger {
+            published: [(1, (0, None)), (2, (0, None))].into(),
+            ..AppLedger::default()
+        };
         let check = |orders, invoices| ledger.check_stored(&stored(orders), &stored(invoices));
         assert_eq!(check(&[1, 2], &[2, 1]), Ok(()));
         for orders in [&[1][..], &[1, 2, 2], &[2, 1], &[1, 2, 3]] {

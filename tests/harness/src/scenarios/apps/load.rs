@@ -9,8 +9,8 @@ use rand::rngs::SmallRng;
 use waymark_proto::v1;
 
 use super::callers::AppCaller;
-use super::ledger::Ledger;
-use super::programs::{INVOICES, ORDERS, Program, Role, WORKERS};
+use super::ledger::AppLedger;
+use super::programs::{AppProgram, INVOICES, ORDERS, Role, WORKERS};
 use crate::counters::Counters;
 use crate::fault_kinds::FaultKind;
 use crate::log_client::Clients as _;
@@ -55,26 +55,30 @@ const ROLES: [Role; 9] = {
     [Publisher, Publisher, Subscriber, Subscriber, Subscriber, Invoicer, Invoicer, Worker, Taker]
 };
 
-fn run(sim: &mut SimRun, disturb: fn(&mut SimRun) -> Result<(), Broken>) -> Result<Ledger, Broken> {
+fn run(
+    sim: &mut SimRun,
+    disturb: fn(&mut SimRun) -> Result<(), Broken>,
+) -> Result<AppLedger, Broken> {
     create_topic(sim, ORDERS, 3)?;
     create_topic(sim, INVOICES, 2)?;
     create_queue(sim, WORKERS)?;
     let publishers = ROLES.iter().filter(|role| matches!(role, Role::Publisher)).count();
-    let ledger = Arc::new(Mutex::new(Ledger { publishers, ..Ledger::default() }));
+    let ledger = Arc::new(Mutex::new(AppLedger { publishers, ..AppLedger::default() }));
     for (number, role) in (1..).zip(ROLES) {
         let random = SmallRng::seed_from_u64(sim.hosts.draw(0, u64::MAX));
-        let program = Program { caller: caller(sim), ledger: Arc::clone(&ledger), random, number };
+        let program =
+            AppProgram { caller: caller(sim), ledger: Arc::clone(&ledger), random, number };
         sim.hosts.client(program.run(role));
     }
     sim.pause(1_000..2_000)?;
     add_partitions(sim, ORDERS, 5)?;
     disturb(sim)?;
     ledger.lock().stops_publishing = true;
-    let has_ended = |ledger: &Ledger| ledger.refusal.is_some() || ledger.unfinished().is_none();
+    let has_ended = |ledger: &AppLedger| ledger.refusal.is_some() || ledger.unfinished().is_none();
     sim.hosts.run_until(SETTLE, || has_ended(&ledger.lock()))?;
     let ended = std::mem::replace(
         &mut *ledger.lock(),
-        Ledger { is_over: true, publishers, ..Ledger::default() },
+        AppLedger { is_over: true, publishers, ..AppLedger::default() },
     );
     if let Some(why) = ended.refusal.clone().or_else(|| ended.unfinished()) {
         return Err(Broken(why));

@@ -13,7 +13,7 @@ use waymark_proto::v1;
 use waymark_proto::v1::ticket_request::Purpose;
 
 use super::callers::{AppCaller, AppStream, accepting, acks, is_retriable, number_of, record};
-use super::ledger::{Ledger, PER_PUBLISHER};
+use super::ledger::{AppLedger, PER_PUBLISHER};
 
 pub(super) const ORDERS: &str = "app-orders";
 pub(super) const INVOICES: &str = "app-invoices";
@@ -31,9 +31,9 @@ pub(super) enum Role {
     Taker,
 }
 
-pub(super) struct Program {
+pub(super) struct AppProgram {
     pub(super) caller: AppCaller,
-    pub(super) ledger: Arc<Mutex<Ledger>>,
+    pub(super) ledger: Arc<Mutex<AppLedger>>,
     pub(super) random: SmallRng,
     pub(super) number: u64,
 }
@@ -43,7 +43,7 @@ fn subscription(group: &str, atomic: bool) -> v1::SubscribeRequest {
     v1::SubscribeRequest { group: group.to_owned(), topics, atomic, ..Default::default() }
 }
 
-impl Program {
+impl AppProgram {
     pub(super) async fn run(mut self, role: Role) {
         let mut ticket = None;
         while !self.ledger.lock().is_over {
