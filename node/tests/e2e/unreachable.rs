@@ -6,9 +6,7 @@ use std::time::Duration;
 use futures::future::OptionFuture;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpSocket;
-use waymark_client::{
-    Client, ClientConfig, ConsumerConfig, ProducerConfig, ProducerRecord, Subscription,
-};
+use waymark_client::{Client, ClientConfig, ConsumerConfig, ProducerConfig, ProducerRecord};
 use waymark_proto::transport::{Connecting, Dial, TcpDial};
 
 use crate::cluster::{Cluster, TOPIC, eventually, serves};
@@ -82,7 +80,7 @@ async fn one_node_relays_records_and_sessions_to_all_leaders_also_after_one_has_
         let settings =
             [("bootstrap.servers", "-:1"), ("group.id", group), ("auto.offset.reset", "earliest")];
         let consumer = client.consumer(ConsumerConfig::from_map(settings).unwrap().1).unwrap();
-        consumer.subscribe(Subscription::topics([TOPIC])).await.unwrap();
+        consumer.subscribe([TOPIC]).await.unwrap();
         consumers.push(consumer);
     }
     for stops in [None, Some(2)] {
