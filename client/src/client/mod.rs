@@ -109,8 +109,8 @@ impl Client {
     }
 
     /// Makes this client and its clones dial only the bootstrap address that has answered, such as
-    /// a forwarded port or a load balancer. The node there relays records and the sessions of groups
-    /// to their leaders, which costs one more hop. It must be of release 0.5.0 or later.
+    /// a forwarded port or a load balancer. The node there relays records and the sessions of
+    /// groups to their leaders, which costs one more hop. It must be of release 0.5.0 or later.
     ///
     /// # Errors
     /// Fails if that node does not name the cluster's nodes within `request.timeout.ms`.

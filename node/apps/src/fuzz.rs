@@ -4,7 +4,7 @@ use bolero::check;
 use waymark_proto::ids::ClusterId;
 
 use crate::http::parse_as_any;
-use crate::opaque::{Cursor, JobAck, Opaque, PublishTicket, RecordAck, WriterTicket};
+use crate::opaque::{JobAck, Opaque, PublishTicket, ReadCursor, RecordAck, WriterTicket};
 
 /// Random text would never pass the checksum, so the bytes also become a message that is sealed.
 fn read<T: Opaque + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
@@ -22,7 +22,7 @@ fn no_ticket_ack_id_or_cursor_makes_a_node_panic() {
         read::<WriterTicket>(bytes);
         read::<RecordAck>(bytes);
         read::<JobAck>(bytes);
-        read::<Cursor>(bytes);
+        read::<ReadCursor>(bytes);
     });
 }
 

@@ -183,7 +183,7 @@ impl Opaque for JobAck {
 
 /// A reader's position in a topic.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Cursor {
+pub(crate) struct ReadCursor {
     #[prost(bytes = "bytes", tag = "1")]
     pub(crate) topic_id: Bytes,
     /// The next offset of each partition.
@@ -191,7 +191,7 @@ pub(crate) struct Cursor {
     pub(crate) offsets: Vec<i64>,
 }
 
-impl Opaque for Cursor {
+impl Opaque for ReadCursor {
     const PREFIX: &str = "c1.";
     const NAME: &str = "cursor";
     const CURE: &str = "read without a cursor";
@@ -208,21 +208,21 @@ mod tests {
 
     const HERE: ClusterTag = ClusterTag(*b"here");
 
-    fn cursor(offsets: Vec<i64>) -> Cursor {
-        Cursor { topic_id: id_bytes(TopicId([7; 16])), offsets }
+    fn cursor(offsets: Vec<i64>) -> ReadCursor {
+        ReadCursor { topic_id: id_bytes(TopicId([7; 16])), offsets }
     }
 
     #[test]
     fn a_string_keeps_its_form_for_later_releases() {
         let text = "c1.aGVyZQoQBwcHBwcHBwcHBwcHBwcHBxICBQAsce1_";
         assert_eq!(cursor(vec![5, 0]).text(HERE), text);
-        assert_eq!(Cursor::parse(text, HERE), Ok(cursor(vec![5, 0])));
+        assert_eq!(ReadCursor::parse(text, HERE), Ok(cursor(vec![5, 0])));
     }
 
     #[test]
     fn the_largest_cursor_is_read_back() {
         let largest = cursor(vec![i64::MAX; 1_000]);
-        assert_eq!(Cursor::parse(&largest.text(HERE), HERE), Ok(largest));
+        assert_eq!(ReadCursor::parse(&largest.text(HERE), HERE), Ok(largest));
     }
 
     #[test]
@@ -231,7 +231,7 @@ mod tests {
         for at in 0..text.len() {
             let other = if &text[at..=at] == "A" { "B" } else { "A" };
             for damaged in [[&text[..at], other, &text[at + 1..]].concat(), text[..at].to_owned()] {
-                let failure = Cursor::parse(&damaged, HERE).unwrap_err();
+                let failure = ReadCursor::parse(&damaged, HERE).unwrap_err();
                 assert_eq!(failure.code, FailureCode::InvalidArgument, "{damaged}");
             }
         }
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     fn a_string_of_another_cluster_or_kind_names_that_cause() {
         let text = cursor(vec![5]).text(HERE);
-        let foreign = Cursor::parse(&text, ClusterTag(*b"else")).unwrap_err();
+        let foreign = ReadCursor::parse(&text, ClusterTag(*b"else")).unwrap_err();
         assert!(foreign.message.contains("another cluster"), "{foreign}");
         let misused = PublishTicket::parse(&text, HERE).unwrap_err();
         assert!(misused.message.contains("no ticket to publish"), "{misused}");

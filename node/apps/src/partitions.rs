@@ -48,7 +48,7 @@ pub(crate) async fn topic_named(
     }
 }
 
-/// Like [`topic_named`], but creates a missing topic if the node and the caller's rights allow that.
+/// Like [`topic_named`], but creates a missing topic if the node and the caller's rights allow it.
 pub(crate) async fn topic_to_use(
     caller: &AppCaller,
     name: &str,

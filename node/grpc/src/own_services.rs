@@ -1,6 +1,6 @@
-//! Lets a layer above call the public services for a caller that it has admitted. Such a call passes
-//! the middleware like any other, so it has the caller's rights, quotas and memory, and finds its
-//! leader in the same way. It does not count as another request.
+//! Lets a layer above call the public services for a caller that it has admitted. Such a call
+//! passes the middleware like any other, so it has the caller's rights, quotas and memory, and
+//! finds its leader in the same way. It does not count as another request.
 
 use std::marker::PhantomData;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Refuses requests by their head. Any page that a browser shows can send a request to loopback, but
-//! only a POST with an `Origin`, also after it has rebound its name in DNS.
+//! Refuses requests by their head. Any page that a browser shows can send a request to loopback,
+//! but only a POST with an `Origin`, also after it has rebound its name in DNS.
 
 use http::request::Parts;
 use http::{Method, StatusCode, header};

@@ -121,7 +121,7 @@ pub(super) fn deliveries(answer: &v1::Deliveries) -> Bytes {
 
 struct JsonDelivery<'a>(&'a v1::Delivery);
 
-struct JsonHeader<'a>(&'a v1::Header);
+struct AnsweredHeader<'a>(&'a v1::Header);
 
 fn write_bytes<M: SerializeMap>(
     map: &mut M,
@@ -145,7 +145,10 @@ impl Serialize for JsonDelivery<'_> {
             map.serialize_entry("timestamp_ms", &record.timestamp_ms)?;
             write_bytes(&mut map, "key", record.key.as_ref())?;
             write_bytes(&mut map, "value", record.value.as_ref())?;
-            map.serialize_entry("headers", &Vec::from_iter(record.headers.iter().map(JsonHeader)))?;
+            map.serialize_entry(
+                "headers",
+                &Vec::from_iter(record.headers.iter().map(AnsweredHeader)),
+            )?;
         }
         if !ack_id.is_empty() {
             map.serialize_entry("ack_id", ack_id)?;
@@ -155,7 +158,7 @@ impl Serialize for JsonDelivery<'_> {
     }
 }
 
-impl Serialize for JsonHeader<'_> {
+impl Serialize for AnsweredHeader<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("key", &self.0.key)?;

@@ -1,4 +1,4 @@
-//! Reads the JSON of requests. An unknown field is refused, since it may have asked for a guarantee.
+//! Reads the JSON of requests. An unknown field is refused: it may have asked for a guarantee.
 //! No type nests itself, so a deep document fails at its first unexpected bracket.
 
 use base64::Engine as _;
@@ -95,7 +95,7 @@ fn bytes_of(
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a header")]
-struct JsonHeader {
+struct SentHeader {
     key: String,
     value: Option<String>,
     value_base64: Option<String>,
@@ -109,13 +109,13 @@ struct JsonRecord {
     key_base64: Option<String>,
     value: Option<String>,
     value_base64: Option<String>,
-    headers: BoundedList<JsonHeader>,
+    headers: BoundedList<SentHeader>,
     timestamp_ms: Option<i64>,
 }
 
 impl JsonRecord {
     fn converted(self) -> Result<(Option<String>, v1::LogRecord), Failure> {
-        let header = |JsonHeader { key, value, value_base64 }| {
+        let header = |SentHeader { key, value, value_base64 }| {
             Ok(v1::Header { key, value: bytes_of("value", value, value_base64)? })
         };
         let record = v1::LogRecord {

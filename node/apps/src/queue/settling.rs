@@ -1,5 +1,5 @@
-//! Stores the outcomes of jobs. An ack id has all that its partition's leader needs, so any node can
-//! do that, and each job succeeds or fails alone.
+//! Stores the outcomes of jobs. An ack id has all that its partition's leader needs, so any node
+//! can do that, and each job succeeds or fails alone.
 
 use std::collections::BTreeMap;
 

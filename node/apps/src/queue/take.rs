@@ -94,7 +94,7 @@ impl Taking {
         tokio::join!(biased; self.receiver.finish(), leaving);
     }
 
-    /// An empty answer says that no partition had a job, so one that cannot be asked fails the call.
+    /// An empty answer says that no partition had a job, so one out of reach fails the call.
     async fn await_jobs(&mut self) -> Taken {
         loop {
             let obstacle = self.receiver.obstacle().cloned();

@@ -51,7 +51,7 @@ async fn serve(
     let topics = topics_to_read(&member.caller, topics).await?;
     let topics = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
     let joining = member.join(topics.clone());
-    let mut worker = Worker::new(member, window);
+    let mut worker = WorkerStream::new(member, window);
     worker.note_outcomes(outcomes.unwrap_or_default())?;
     let ended = worker.run(joining, &mut requests, out).await;
     while let Some(Ok(Some(request))) = requests.message().now_or_never() {
@@ -74,7 +74,7 @@ struct HeldJob {
     renew_at: Option<Instant>,
 }
 
-struct Worker {
+struct WorkerStream {
     member: ShareMember,
     window: usize,
     receiver: Receiver,
@@ -93,7 +93,7 @@ struct Worker {
     has_failed: bool,
 }
 
-impl Worker {
+impl WorkerStream {
     fn new(member: ShareMember, window: usize) -> Self {
         Self {
             receiver: Receiver::new(member.clone(), RECEIVE_WAIT),

@@ -31,7 +31,7 @@ pub(super) struct FetchedPartition {
 }
 
 #[derive(Debug)]
-pub(super) struct Fetched {
+pub(super) struct FetchedRecords {
     pub(super) leader: NodeId,
     partitions: VecDeque<FetchedPartition>,
     /// The rest of a batch of the first partition.
@@ -60,7 +60,7 @@ fn content_bytes(record: &PlainRecord) -> usize {
         + record.headers.iter().map(of_header).sum::<usize>()
 }
 
-impl Fetched {
+impl FetchedRecords {
     /// Keeps `lease` at its size if a batch was known to need that.
     pub(super) fn new(
         leader: NodeId,
@@ -152,15 +152,15 @@ mod tests {
     use super::*;
 
     /// Returns a response with one small batch of ten records, which decode to `bytes` each.
-    fn fetched(lease: Lease, bytes: usize, needed_bytes: usize) -> Fetched {
+    fn fetched(lease: Lease, bytes: usize, needed_bytes: usize) -> FetchedRecords {
         let record = PlainRecord { value: Some(vec![7; bytes].into()), ..PlainRecord::default() };
         let batches = batch::encode(&vec![record; 10], Compression::Zstd, None).unwrap();
         let partition =
             FetchedPartition { at: TopicPartition::default(), batches, next_offset: 12 };
-        Fetched::new(NodeId(1), [partition].into(), lease, needed_bytes)
+        FetchedRecords::new(NodeId(1), [partition].into(), lease, needed_bytes)
     }
 
-    fn take(fetched: &mut Fetched, offset: &mut i64, bytes: usize) -> (usize, TakeEnd) {
+    fn take(fetched: &mut FetchedRecords, offset: &mut i64, bytes: usize) -> (usize, TakeEnd) {
         let mut taken = Vec::new();
         let end = fetched.take(offset, &mut ResponseRoom { records: 5, bytes }, &mut taken);
         (taken.len(), end)

@@ -14,5 +14,5 @@ mod topic_reader;
 
 pub(crate) use self::fetched::ResponseRoom;
 pub(crate) use self::fetches::{IDLE_BYTES, leased};
-pub(crate) use self::reader::Reader;
+pub(crate) use self::reader::PartitionsReader;
 pub(crate) use self::topic_reader::{TopicReader, read};

@@ -14,7 +14,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicPartition};
 use waymark_proto::v1;
 
-use super::fetched::{Fetched, FetchedPartition, ResponseRoom, TakeEnd};
+use super::fetched::{FetchedPartition, FetchedRecords, ResponseRoom, TakeEnd};
 use super::fetches::{IDLE_BYTES, Outlook, PlannedFetch};
 use crate::caller::{AppCaller, Calling};
 use crate::partitions::by_leader;
@@ -24,7 +24,7 @@ use crate::retries::next_attempt;
 type FetchOutcome = Result<(Vec<v1::CursorData>, Lease), Failure>;
 
 #[derive(Debug)]
-struct Position {
+struct ReadPosition {
     /// The offset after the last record that was taken.
     offset: i64,
     outlook: Outlook,
@@ -35,11 +35,11 @@ struct Position {
     obstacle: Option<(Failure, Instant)>,
 }
 
-pub(crate) struct Reader {
+pub(crate) struct PartitionsReader {
     caller: AppCaller,
-    positions: BTreeMap<TopicPartition, Position>,
+    positions: BTreeMap<TopicPartition, ReadPosition>,
     fetches: BTreeMap<NodeId, (PlannedFetch, Calling<(Vec<v1::CursorData>, Lease)>)>,
-    responses: VecDeque<Fetched>,
+    responses: VecDeque<FetchedRecords>,
     /// Whether a partition may lack its fetch.
     is_changed: bool,
     retry_at: Option<Instant>,
@@ -51,7 +51,7 @@ fn rotate<T>(items: &mut [T], turn: u64) {
     items.rotate_left(usize::try_from(turn % items.len().max(1) as u64).unwrap_or(0));
 }
 
-impl Reader {
+impl PartitionsReader {
     pub(crate) fn new(caller: AppCaller) -> Self {
         Self {
             turn: caller.random() >> 1,
@@ -69,7 +69,7 @@ impl Reader {
         self.remove(at);
         let outlook = Outlook::Behind;
         let position =
-            Position { offset, outlook, needed_bytes: 0, is_fetched: false, obstacle: None };
+            ReadPosition { offset, outlook, needed_bytes: 0, is_fetched: false, obstacle: None };
         self.positions.insert(at, position);
     }
 
@@ -116,7 +116,7 @@ impl Reader {
         }
     }
 
-    fn fetch_again(&mut self, response: &Fetched) {
+    fn fetch_again(&mut self, response: &FetchedRecords) {
         self.is_changed = true;
         for at in response.partitions() {
             if let Some(position) = self.positions.get_mut(&at) {
@@ -188,7 +188,7 @@ impl Reader {
 
     fn start_fetches(&mut self) {
         let now = Instant::now();
-        let due = |position: &Position| position.obstacle.as_ref().map_or(now, |(_, due)| *due);
+        let due = |position: &ReadPosition| position.obstacle.as_ref().map_or(now, |(_, due)| *due);
         self.retry_at = self.positions.values().map(due).filter(|due| *due > now).min();
         let free = self
             .positions
@@ -246,13 +246,18 @@ impl Reader {
             }
         }
         if !partitions.is_empty() {
-            self.responses.push_back(Fetched::new(leader, partitions, lease, sent.needed_bytes));
+            self.responses.push_back(FetchedRecords::new(
+                leader,
+                partitions,
+                lease,
+                sent.needed_bytes,
+            ));
         }
         Ok(())
     }
 }
 
-impl Position {
+impl ReadPosition {
     fn note_answer(
         &mut self,
         at: TopicPartition,

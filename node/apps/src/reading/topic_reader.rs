@@ -11,10 +11,10 @@ use waymark_proto::failure::Failure;
 use waymark_proto::v1;
 
 use super::fetched::ResponseRoom;
-use super::reader::Reader;
+use super::reader::PartitionsReader;
 use crate::caller::AppCaller;
 use crate::delivery_stream::RESPONSE_BYTES;
-use crate::opaque::{Cursor, Opaque as _, id_bytes};
+use crate::opaque::{Opaque as _, ReadCursor, id_bytes};
 use crate::partitions::{
     Catalog, check_partitions, end_offsets, partition_count, partitions_of, topic_known_as,
     topic_named,
@@ -31,7 +31,7 @@ const GATHERING: Duration = Duration::from_millis(250);
 pub(crate) struct TopicReader {
     caller: AppCaller,
     topic: Topic,
-    reader: Reader,
+    reader: PartitionsReader,
     max_records: usize,
     _permit: StreamPermit,
 }
@@ -57,7 +57,7 @@ impl TopicReader {
         };
         let permit = caller.admit_stream()?;
         let (topic, offsets) = start_of(caller, request, deadline).await?;
-        let mut reader = Reader::new(caller.clone());
+        let mut reader = PartitionsReader::new(caller.clone());
         partitions_of(&topic).zip(offsets).for_each(|(at, offset)| reader.add(at, offset));
         Ok(Self { caller: caller.clone(), topic, reader, max_records, _permit: permit })
     }
@@ -78,7 +78,7 @@ impl TopicReader {
             records = self.await_records(wait, deadline) => records?,
         };
         let offsets = partitions_of(&self.topic).filter_map(|at| self.reader.position(at));
-        let cursor = Cursor { topic_id: id_bytes(self.topic.id), offsets: offsets.collect() };
+        let cursor = ReadCursor { topic_id: id_bytes(self.topic.id), offsets: offsets.collect() };
         Ok(v1::Deliveries { records, cursor: self.caller.text(&cursor), ..Default::default() })
     }
 
@@ -162,8 +162,8 @@ async fn start_of(
         };
         return Ok((topic, offsets));
     }
-    let Cursor { topic_id, offsets } = caller.parse(&request.cursor)?;
-    let known = (Cursor::topic(&topic_id)?, on_wire(offsets.len()));
+    let ReadCursor { topic_id, offsets } = caller.parse(&request.cursor)?;
+    let known = (ReadCursor::topic(&topic_id)?, on_wire(offsets.len()));
     let topic = topic_known_as(caller, name, Operation::Read, known).await?;
     Ok((topic.ok_or_else(|| other_topic(name))?, offsets))
 }

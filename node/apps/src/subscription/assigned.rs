@@ -11,7 +11,7 @@ use waymark_proto::v1;
 
 use crate::opaque::id_bytes;
 use crate::partitions::{check_partitions, partition_in, topic_ref};
-use crate::reading::Reader;
+use crate::reading::PartitionsReader;
 
 /// What a member does with a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,14 +42,14 @@ pub(super) struct AssignedPartition {
 
 /// An offset to commit.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Progress {
+pub(super) struct AckedOffset {
     at: TopicPartition,
     fencing_epoch: i64,
     offset: i64,
 }
 
-impl From<&Progress> for v1::OffsetCommit {
-    fn from(progress: &Progress) -> Self {
+impl From<&AckedOffset> for v1::OffsetCommit {
+    fn from(progress: &AckedOffset) -> Self {
         Self {
             topic: topic_ref(progress.at.topic),
             partition: Some(progress.at.partition.0),
@@ -60,8 +60,8 @@ impl From<&Progress> for v1::OffsetCommit {
     }
 }
 
-pub(super) struct Assigned {
-    pub(super) reader: Reader,
+pub(super) struct AssignedPartitions {
+    pub(super) reader: PartitionsReader,
     partitions: BTreeMap<TopicPartition, AssignedPartition>,
     /// The number of unacknowledged records in all of them.
     outstanding: usize,
@@ -71,9 +71,9 @@ pub(super) struct Assigned {
     first_offsets: BTreeMap<TopicPartition, i64>,
 }
 
-impl Assigned {
+impl AssignedPartitions {
     pub(super) fn new(
-        reader: Reader,
+        reader: PartitionsReader,
         is_atomic: bool,
         first_offsets: BTreeMap<TopicPartition, i64>,
     ) -> Self {
@@ -174,7 +174,7 @@ impl Assigned {
     }
 
     /// Gives those up for good. Returns the others, and the final offsets.
-    pub(super) fn release(&mut self) -> (Vec<v1::OwnedPartition>, Vec<Progress>) {
+    pub(super) fn release(&mut self) -> (Vec<v1::OwnedPartition>, Vec<AckedOffset>) {
         let mut owned = Vec::new();
         for (at, own) in &mut self.partitions {
             if own.phase == Phase::Revoked && own.unacknowledged.is_empty() {
@@ -192,7 +192,7 @@ impl Assigned {
     }
 
     /// Returns the positions that have moved since their last commit.
-    pub(super) fn uncommitted(&self) -> Vec<Progress> {
+    pub(super) fn uncommitted(&self) -> Vec<AckedOffset> {
         if self.is_atomic && !mutants::planted!("atomic-stream-commits") {
             return Vec::new();
         }
@@ -201,13 +201,13 @@ impl Assigned {
             let first_open = own.unacknowledged.keys().next().copied();
             let first_open = first_open.filter(|_| !mutants::planted!("highest-ack-is-committed"));
             let offset = first_open.unwrap_or(next);
-            let progress = Progress { at: *at, fencing_epoch: own.fencing_epoch, offset };
+            let progress = AckedOffset { at: *at, fencing_epoch: own.fencing_epoch, offset };
             (own.committed != Some(offset)).then_some(progress)
         });
         progress.collect()
     }
 
-    pub(super) fn note_committed(&mut self, progress: Progress) {
+    pub(super) fn note_committed(&mut self, progress: AckedOffset) {
         let own = self.partitions.get_mut(&progress.at);
         if let Some(own) = own.filter(|own| own.fencing_epoch == progress.fencing_epoch) {
             own.committed = Some(progress.offset);
@@ -219,7 +219,7 @@ impl Assigned {
 }
 
 impl AssignedPartition {
-    fn resume(&mut self, at: TopicPartition, reader: &mut Reader) {
+    fn resume(&mut self, at: TopicPartition, reader: &mut PartitionsReader) {
         self.phase = if self.committed.is_some() { Phase::Reading } else { Phase::Starting };
         if self.phase == Phase::Reading {
             reader.add(at, self.paused_at);

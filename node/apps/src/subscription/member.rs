@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
 
-use super::assigned::{Assigned, Progress};
+use super::assigned::{AckedOffset, AssignedPartitions};
 use crate::caller::AppCaller;
 use crate::opaque::member_id;
 use crate::refusal::{checked, is_retriable, on_wire, unavailable};
@@ -26,10 +26,10 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// The outcome of a call.
 pub(super) enum MemberAnswer {
     Heartbeat { sent_at: Instant, outcome: Result<v1::CoordinatorUpdate, Failure> },
-    Commit { offsets: Vec<Progress>, outcome: Result<v1::CommitOffsetsResponse, Failure> },
+    Commit { offsets: Vec<AckedOffset>, outcome: Result<v1::CommitOffsetsResponse, Failure> },
 }
 
-pub(super) struct Member {
+pub(super) struct StreamMember {
     caller: AppCaller,
     pub(super) group: String,
     pub(super) number: u64,
@@ -48,7 +48,7 @@ pub(super) struct Member {
     committed_at: Option<Instant>,
 }
 
-impl Member {
+impl StreamMember {
     pub(super) fn new(caller: AppCaller, group: String, topics: Vec<String>) -> Self {
         Self {
             number: caller.random(),
@@ -83,7 +83,7 @@ impl Member {
     }
 
     /// Plans the calls that follow from acknowledgements or a new assignment.
-    pub(super) fn note_progress(&mut self, assigned: &Assigned) {
+    pub(super) fn note_progress(&mut self, assigned: &AssignedPartitions) {
         let now = Instant::now();
         self.commit_at = Some(self.committed_at.map_or(now, |last| last + COMMIT_INTERVAL));
         if assigned.can_release() {
@@ -91,7 +91,7 @@ impl Member {
         }
     }
 
-    pub(super) fn start_due_call(&mut self, assigned: &mut Assigned) {
+    pub(super) fn start_due_call(&mut self, assigned: &mut AssignedPartitions) {
         let now = Instant::now();
         if self.call.is_some() {
             return;
@@ -115,7 +115,7 @@ impl Member {
         }
     }
 
-    fn update(&mut self, final_offsets: &[Progress]) -> v1::MemberUpdate {
+    fn update(&mut self, final_offsets: &[AckedOffset]) -> v1::MemberUpdate {
         self.sequence += 1;
         v1::MemberUpdate {
             group_id: self.group.clone(),
@@ -129,7 +129,7 @@ impl Member {
         }
     }
 
-    fn start_commit(&mut self, offsets: Vec<Progress>) {
+    fn start_commit(&mut self, offsets: Vec<AckedOffset>) {
         if offsets.is_empty() {
             return;
         }
@@ -159,7 +159,7 @@ impl Member {
     pub(super) fn note_answer(
         &mut self,
         answer: MemberAnswer,
-        assigned: &mut Assigned,
+        assigned: &mut AssignedPartitions,
     ) -> Result<(), Failure> {
         match answer {
             MemberAnswer::Heartbeat { sent_at, outcome } => {
@@ -203,7 +203,7 @@ impl Member {
         &mut self,
         sent_at: Instant,
         update: v1::CoordinatorUpdate,
-        assigned: &mut Assigned,
+        assigned: &mut AssignedPartitions,
     ) -> Result<(), Failure> {
         let millis = |ms: i32| Duration::from_millis(ms.unsigned_abs().into());
         let is_unchanged = self.epoch.replace(update.member_epoch) == Some(update.member_epoch);
@@ -219,7 +219,7 @@ impl Member {
     }
 
     /// Leaves the group with the last positions. Succeeds only if they are committed.
-    pub(super) async fn leave(&mut self, assigned: &mut Assigned) -> Result<(), Failure> {
+    pub(super) async fn leave(&mut self, assigned: &mut AssignedPartitions) -> Result<(), Failure> {
         if let Some(answer) = self.answer().await {
             let _the_leave_fails_too = self.note_answer(answer, assigned);
         }

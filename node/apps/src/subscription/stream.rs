@@ -15,10 +15,10 @@ use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::v1;
 
-use super::assigned::Assigned;
+use super::assigned::AssignedPartitions;
 use super::latest::start_at_end;
-use super::member::Member;
-use super::window::Window;
+use super::member::StreamMember;
+use super::window::DeliveryWindow;
 use crate::caller::AppCaller;
 use crate::delivery_stream::{
     DeliveryStream, Drain, MOST_IN_WINDOW, PROCESSING_TIME, RESPONSE_BYTES, StreamStart,
@@ -26,7 +26,7 @@ use crate::delivery_stream::{
 };
 use crate::opaque::{Opaque as _, RecordAck, id_bytes};
 use crate::partitions::topics_to_read;
-use crate::reading::{Reader, ResponseRoom};
+use crate::reading::{PartitionsReader, ResponseRoom};
 use crate::refusal::{invalid, unavailable, up_to};
 
 pub(crate) fn subscribe(
@@ -42,23 +42,23 @@ async fn serve(
     out: &mut DeliveryStream,
 ) -> Result<(), Failure> {
     let StreamStart { caller, first, mut requests, permit: _permit } = start;
-    let mut subscription = Subscription::new(caller, first).await?;
+    let mut subscription = SubscriberStream::new(caller, first).await?;
     let ended = subscription.run(&mut requests, out).await;
     // Acknowledgements may have arrived just before a break.
     while let Some(Ok(Some(request))) = requests.message().now_or_never() {
         let _or_it_counts_for_nothing = subscription.note_request(&request);
     }
-    let Subscription { member, assigned, .. } = &mut subscription;
+    let SubscriberStream { member, assigned, .. } = &mut subscription;
     assigned.reader.discard();
     let left = member.leave(assigned).await;
     ended.and(left).map_err(|failure| naming_deleted(failure, &member.topics))
 }
 
-struct Subscription {
+struct SubscriberStream {
     caller: AppCaller,
-    member: Member,
-    assigned: Assigned,
-    window: Window,
+    member: StreamMember,
+    assigned: AssignedPartitions,
+    window: DeliveryWindow,
     is_atomic: bool,
     drain: Option<Drain>,
     /// Its batches were dropped for others, so it fetches none until it can deliver them.
@@ -66,7 +66,7 @@ struct Subscription {
     memory_check_at: Instant,
 }
 
-impl Subscription {
+impl SubscriberStream {
     async fn new(caller: AppCaller, first: v1::SubscribeRequest) -> Result<Self, Failure> {
         let v1::SubscribeRequest { group, topics, window, from_latest, atomic, .. } = first;
         if group.is_empty() {
@@ -79,7 +79,7 @@ impl Subscription {
                  group instead of from_latest",
             ));
         }
-        let window = Window::new(up_to("window", window, MOST_IN_WINDOW)?);
+        let window = DeliveryWindow::new(up_to("window", window, MOST_IN_WINDOW)?);
         caller.guard().check(Operation::Read, Resource::group(&group))?;
         let topics = topics_to_read(&caller, topics).await?;
         let mut first_offsets = BTreeMap::new();
@@ -88,8 +88,12 @@ impl Subscription {
         }
         let names = topics.into_iter().map(|topic| topic.name).collect();
         Ok(Self {
-            member: Member::new(caller.clone(), group, names),
-            assigned: Assigned::new(Reader::new(caller.clone()), atomic, first_offsets),
+            member: StreamMember::new(caller.clone(), group, names),
+            assigned: AssignedPartitions::new(
+                PartitionsReader::new(caller.clone()),
+                atomic,
+                first_offsets,
+            ),
             caller,
             window,
             is_atomic: atomic,

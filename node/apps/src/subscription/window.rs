@@ -13,14 +13,14 @@ use crate::delivery_stream::MOST_IN_WINDOW;
 const SPAN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-pub(super) struct Window {
+pub(super) struct DeliveryWindow {
     /// 0 if the caller has chosen none.
     fixed: usize,
     /// The times of the latest acknowledgements.
     acknowledged: VecDeque<Instant>,
 }
 
-impl Window {
+impl DeliveryWindow {
     pub(super) fn new(fixed: usize) -> Self {
         Self { fixed, acknowledged: VecDeque::new() }
     }
@@ -49,7 +49,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_window_begins_at_one_and_follows_the_acknowledgements_of_two_seconds() {
-        let mut window = Window::new(0);
+        let mut window = DeliveryWindow::new(0);
         assert_eq!(window.size(), 1);
         window.note_acknowledged(5_000);
         tokio::time::advance(SPAN / 2).await;
@@ -57,6 +57,6 @@ mod tests {
         assert_eq!(window.size(), MOST_IN_WINDOW);
         tokio::time::advance(SPAN / 2).await;
         mutants::holds_unless("slow-reader-gets-the-full-window", || window.size() == 3);
-        assert_eq!(Window::new(7).size(), 7);
+        assert_eq!(DeliveryWindow::new(7).size(), 7);
     }
 }

@@ -25,7 +25,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// A new registry has no subjects, so only an error has any length.
 const MOST_BYTES: usize = 1 << 20;
 
-type Checked<T = ()> = Result<T, Box<dyn Error>>;
+type Probed<T = ()> = Result<T, Box<dyn Error>>;
 
 pub(super) async fn wait(cluster: &mut DevCluster) -> Result<(), CommandFailure> {
     let deadline = Instant::now() + READY_WITHIN;
@@ -48,7 +48,7 @@ pub(super) async fn wait(cluster: &mut DevCluster) -> Result<(), CommandFailure>
     }
 }
 
-async fn check(cluster: &DevCluster) -> Checked {
+async fn check(cluster: &DevCluster) -> Probed {
     let admin = cluster.admin.as_deref();
     let calls = members::connect(cluster.local.addresses(), admin).await?;
     calls.mirror_calls().validate(first_topic(cluster)).await?;
@@ -82,8 +82,8 @@ fn first_topic(cluster: &DevCluster) -> NewTopic {
 }
 
 /// Uses no proxy, and the administrator's certificate if the cluster is secured.
-fn http_dialer(admin: Option<&Path>) -> Checked<HttpDialer> {
-    let with_certificate = |admin: &Path| -> Checked<_> {
+fn http_dialer(admin: Option<&Path>) -> Probed<HttpDialer> {
+    let with_certificate = |admin: &Path| -> Probed<_> {
         let identity = tls::read_key_pair(&admin.join(CERTIFICATE), &admin.join(KEY))?;
         Ok(tls::client_config(tls::read_roots(&admin.join(CA))?, Some(Arc::new(identity))))
     };
@@ -91,7 +91,7 @@ fn http_dialer(admin: Option<&Path>) -> Checked<HttpDialer> {
     Ok(HttpDialer::new(Arc::new(TcpDial), tls, ProxySettings::default()))
 }
 
-async fn get(dialer: &HttpDialer, server: &str, path: &str) -> Checked {
+async fn get(dialer: &HttpDialer, server: &str, path: &str) -> Probed {
     let mut connection = dialer.open(&server.parse::<Uri>()?).await?;
     let request = Request::get(path).body(Bytes::new())?;
     let (status, body) = connection.fetch(request, MOST_BYTES).await?;
