@@ -76,6 +76,10 @@ impl DeliveryStream {
         Ok(())
     }
 
+    pub(crate) fn has_joined(&self) -> bool {
+        self.keepalive_at.is_some()
+    }
+
     /// Makes the first, empty message due.
     pub(crate) fn note_joined(&mut self) {
         self.keepalive_at.get_or_insert_with(Instant::now);

@@ -120,7 +120,7 @@ impl Delegate {
 
     /// Waits for a turn to decode batches, of which a node has few at a time.
     pub async fn codec_turn(&self) -> impl Sized + use<> {
-        Arc::clone(&self.services.shared.codec).acquire_owned().await
+        Arc::clone(&self.services.shared.codec).acquire_owned().await.ok()
     }
 
     /// Returns the time until the caller's token expires, if it has one.

@@ -128,7 +128,7 @@ async fn bad_input_names_its_cause_and_stores_nothing() {
             "{found} {answer}"
         );
     }
-    assert_eq!(read_all(&nodes, TOPIC).await, [json!(0); 0]);
+    assert_eq!(read_all(&nodes, TOPIC).await, Vec::<Value>::new());
 }
 
 #[tokio::test]
@@ -229,7 +229,7 @@ async fn a_subscriber_that_never_acknowledges_holds_its_node_only_for_the_drain_
     cluster.stop(1).await;
     let ended = stalled.message().await.unwrap_err();
     assert!(ended.code() == Code::Unavailable && ended.message().contains("stops"), "{ended}");
-    let read = cluster.run(&format!("consume {TOPIC} --group billing --from beginning -e"));
+    let read = cluster.run(&format!("consume {TOPIC} --group billing -e"));
     assert_eq!(read.lines().count(), 9);
 }
 

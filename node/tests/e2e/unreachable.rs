@@ -51,7 +51,7 @@ async fn readers_and_writers_name_an_unreachable_address_and_the_node_that_adver
     let mut writer = Running::start_at(&address, "produce t --relay");
     writer.input.take().unwrap().write_all(b"b\n").await.unwrap();
     assert!(writer.wait().await.0.success());
-    let reader = Running::start_at(&address, "consume t --relay --group g --from beginning -e");
+    let reader = Running::start_at(&address, "consume t --relay --group g -e");
     assert_eq!(reader.wait().await.1, ["b"]);
 }
 

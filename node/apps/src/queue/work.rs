@@ -140,6 +140,8 @@ impl WorkerStream {
                 Some(settled) = self.settlements.next() => self.note_settled(settled),
                 request = requests.message(), if reads => match request {
                     Ok(Some(request)) => self.note_request(request)?,
+                    // A caller that closes at once still learns that the group refuses it.
+                    Ok(None) if !out.has_joined() => return heartbeat.await.map(drop),
                     ended => return self.note_end(ended.err().as_ref(), out).await,
                 },
                 () = out.until_broken() => return self.note_end(None, out).await,

@@ -21,7 +21,8 @@ use crate::partitions::by_leader;
 use crate::refusal::{checked, is_retriable};
 use crate::retries::next_attempt;
 
-type FetchOutcome = Result<(Vec<v1::CursorData>, Lease), Failure>;
+type FetchAnswer = (Vec<v1::CursorData>, Lease);
+type FetchOutcome = Result<FetchAnswer, Failure>;
 
 #[derive(Debug)]
 struct ReadPosition {
@@ -38,7 +39,7 @@ struct ReadPosition {
 pub(crate) struct PartitionsReader {
     caller: AppCaller,
     positions: BTreeMap<TopicPartition, ReadPosition>,
-    fetches: BTreeMap<NodeId, (PlannedFetch, Calling<(Vec<v1::CursorData>, Lease)>)>,
+    fetches: BTreeMap<NodeId, (PlannedFetch, Calling<FetchAnswer>)>,
     responses: VecDeque<FetchedRecords>,
     /// Whether a partition may lack its fetch.
     is_changed: bool,

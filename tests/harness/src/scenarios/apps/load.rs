@@ -138,7 +138,7 @@ pub(super) fn create_topic(sim: &mut SimRun, name: &str, partitions: i32) -> Res
 }
 
 pub(super) fn add_partitions(sim: &mut SimRun, name: &str, total: i32) -> Result<(), Broken> {
-    let larger = v1::NewPartitions { topic: named(name), total: Some(total), ..Default::default() };
+    let larger = v1::NewPartitions { topic: named(name), total: Some(total) };
     administer(sim, v1::AddPartitionsRequest { topics: vec![larger], ..Default::default() })
 }
 
