@@ -73,7 +73,7 @@ fn a_mistake_is_named_with_its_line_and_its_cure() {
         ("[topics.a]\npartitions = 0", 3, "a whole number from 1"),
         ("[topics.a]\ncleanup.policy = \"never\"", 3, "delete, compact"),
         ("[topics.a]\nretention.ms = \"1M\"", 3, "such as 90s"),
-        ("[topics.a]\nsegment.ms = 1\n\"segment.ms\" = 2", 3, "is there twice"),
+        ("[topics.a]\nsegment.ms = 1\n\"segment.ms\" = 2", 4, "is there twice"),
         ("[topics.a]\n[topics.a]", 3, "is there twice"),
         ("[topics.__audit]", 2, "audit enable"),
         ("topics:\n  - a", 2, "not TOML"),
