@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 use waymark_proto::v1;
 use waymark_proto::v1::ticket_request::Purpose;
@@ -206,10 +206,10 @@ async fn slow_worker(caller: &mut AppCaller) -> CaseResult {
             outcomes: Some(accepting([job.ack_id])),
             ..Default::default()
         });
-        for _ in 0..3 {
-            if jobs.is_empty() {
-                jobs = stream.next(SILENCE).await?.records;
-            }
+        // The results of earlier outcomes may come first.
+        let patience = Instant::now() + SILENCE * 3;
+        while jobs.is_empty() && Instant::now() < patience {
+            jobs = stream.next(SILENCE).await?.records;
         }
     }
     same(&counts, &vec![1; 9], "a healthy worker sees a failed delivery")?;
