@@ -172,7 +172,7 @@ impl SimArguments {
 fn main() -> ExitCode {
     let arguments = SimArguments::parse();
     if arguments.mutants {
-        let all_found = waymark_harness::mutants::hunt_all(arguments.jobs());
+        let all_found = waymark_harness::mutants::hunt_all(arguments.jobs(), !arguments.fresh);
         return ExitCode::from(u8::from(!all_found));
     }
     if let Some(path) = &arguments.evidence {

@@ -117,10 +117,17 @@ impl Mutant {
     }
 }
 
-/// Tests all planted bugs, `jobs` at a time. Returns whether all were detected.
+/// Tests all planted bugs, `jobs` at a time. A run that `resumes` leaves out those that this build
+/// has found before. Returns whether all were detected.
 #[must_use]
-pub fn hunt_all(jobs: usize) -> bool {
-    hunt(&TABLE.iter().collect::<Vec<_>>(), jobs)
+pub fn hunt_all(jobs: usize, resumes: bool) -> bool {
+    let done = RunCache::open();
+    let (found, left): (Vec<_>, Vec<_>) =
+        TABLE.iter().partition(|mutant| resumes && done.found(mutant).is_some());
+    if !found.is_empty() {
+        println!("this build has found {} before; --fresh tries them again", found.len());
+    }
+    hunt(&left, jobs)
 }
 
 /// Tests these bugs, `jobs` at a time, printing each result and caching detections. Returns whether
