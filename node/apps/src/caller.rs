@@ -15,6 +15,7 @@ use waymark_proto::v1;
 
 use crate::opaque::{ClusterTag, Opaque};
 use crate::refusal::unavailable;
+use crate::stats::HttpOutcomes;
 use crate::streams::{StreamPermit, Streams};
 
 /// A call that is made when it is polled.
@@ -65,6 +66,7 @@ pub(crate) struct AppsShared {
     pub(crate) services: OwnServices,
     pub(crate) streams: Arc<Streams>,
     pub(crate) creates_topics: bool,
+    pub(crate) http_outcomes: Arc<HttpOutcomes>,
 }
 
 impl AppCaller {

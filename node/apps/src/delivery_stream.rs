@@ -131,6 +131,7 @@ async fn first_message<Q>(caller: &AppCaller, requests: &mut Streaming<Q>) -> Re
 pub(crate) fn unread(status: &Status) -> Failure {
     match status.code() {
         tonic::Code::OutOfRange => Failure::new(FailureCode::RequestTooLarge, status.message()),
+        // tonic has no code for this: a broken connection is INTERNAL too.
         _ if status.message().contains("decode") => invalid(status.message()),
         _ => unavailable(status.message()),
     }

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `refusal`, `retries` | the messages of bad requests; the pauses between attempts |
 //! | `opaque` | tickets, ack ids and cursors |
+//! | `stats` | the counters of the HTTP listener |
 //! | `streams` | the limit on streams and waiting calls, and their drain |
 //! | `caller`, `partitions` | the calls that are made for a caller; its topics and their leaders |
 //! | `delivery_stream` | what the streams of `Subscribe` and `Work` have in common |
@@ -27,6 +28,7 @@ mod queue;
 mod reading;
 mod refusal;
 mod retries;
+mod stats;
 mod streams;
 mod subscription;
 mod writing;
@@ -42,6 +44,8 @@ use waymark_node_config::Config;
 use waymark_node_grpc::OwnServices;
 
 use self::caller::AppsShared;
+pub use self::stats::HttpOutcomes;
+pub use self::streams::StreamUsage;
 use self::streams::Streams;
 
 /// The largest request, by gRPC and by HTTP.
@@ -56,7 +60,8 @@ impl Apps {
     #[must_use]
     pub fn new(services: OwnServices, config: &Config, stopping: CancellationToken) -> Self {
         let streams = Arc::new(Streams::new(&config.apps, stopping));
-        Self(AppsShared { services, streams, creates_topics: config.broker.auto_create_topics })
+        let creates_topics = config.broker.auto_create_topics;
+        Self(AppsShared { services, streams, creates_topics, http_outcomes: Arc::default() })
     }
 
     /// Adds `AppService` to the routes of the client listener.
@@ -68,6 +73,18 @@ impl Apps {
     /// Returns the routes of the HTTP listener.
     pub fn http_routes(&self, is_ready: impl Fn() -> bool + Send + Sync + 'static) -> HttpRoutes {
         http::routes(self.0.clone(), Box::new(is_ready))
+    }
+
+    /// Returns the present use of streams.
+    #[must_use]
+    pub fn stream_usage(&self) -> StreamUsage {
+        self.0.streams.usage()
+    }
+
+    /// Returns how many HTTP calls have had each outcome.
+    #[must_use]
+    pub fn http_outcomes(&self) -> &HttpOutcomes {
+        &self.0.http_outcomes
     }
 
     /// Refuses new streams, and waits until the open ones have left their groups (G5). The node

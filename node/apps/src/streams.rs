@@ -28,7 +28,19 @@ pub(crate) struct Streams {
 #[derive(Debug, Default)]
 struct StreamCounts {
     total: usize,
+    refused: u64,
     by_principal: BTreeMap<Arc<str>, usize>,
+}
+
+/// The streams and waiting calls of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StreamUsage {
+    /// How many are open.
+    pub open: usize,
+    /// `apps.max_streams`.
+    pub most: usize,
+    /// How many were refused since the start, at that limit or at a principal's half of it.
+    pub refused: u64,
 }
 
 /// One counted stream or waiting call.
@@ -59,11 +71,13 @@ impl Streams {
         };
         if counts.total >= self.most {
             let total = counts.total;
+            counts.refused += 1;
             return refuse(format!(
                 "this node has {total} streams and waiting calls, which is apps.max_streams"
             ));
         }
         if own >= self.most / 2 && !login.is_anonymous() {
+            counts.refused += 1;
             return refuse(format!(
                 "{principal} has {own} streams and waiting calls here, half of apps.max_streams"
             ));
@@ -71,6 +85,11 @@ impl Streams {
         counts.total += 1;
         counts.by_principal.insert(Arc::clone(&principal), own + 1);
         Ok(StreamPermit { streams: Arc::clone(self), principal })
+    }
+
+    pub(crate) fn usage(&self) -> StreamUsage {
+        let counts = self.counts.lock();
+        StreamUsage { open: counts.total, most: self.most, refused: counts.refused }
     }
 
     pub(crate) async fn drain(&self) {
@@ -108,6 +127,7 @@ mod tests {
         of_ann.pop();
         let others = [(); 3].map(|()| streams.admit(&Login::default()).unwrap());
         assert_eq!(streams.admit(&ann).unwrap_err().code, FailureCode::Overloaded);
+        assert_eq!(streams.usage(), StreamUsage { open: 4, most: 4, refused: 2 });
         drop((of_ann, others));
         assert!(streams.counts.lock().by_principal.is_empty());
     }

@@ -110,6 +110,7 @@ impl RunningNode {
                 store: store.clone(),
                 disk: Arc::clone(&env.disk),
                 kafka: kafka.as_ref().map(KafkaListener::stats),
+                apps: apps.clone(),
                 access: Arc::clone(&access),
                 tls: tls.clone(),
                 policy: options::policy(config, config.tls.metrics),

@@ -79,7 +79,12 @@ impl HttpService {
             true => self.health().map(|line| whole(&connection, StatusCode::OK, line)),
             false => self.answer(&connection, request).await,
         };
-        answered.unwrap_or_else(|error| whole(&connection, error.status, error.line()))
+        let response =
+            answered.unwrap_or_else(|error| whole(&connection, error.status, error.line()));
+        if !is_probe {
+            self.shared.http_outcomes.count(response.status());
+        }
+        response
     }
 
     fn health(&self) -> Result<Bytes, HttpError> {

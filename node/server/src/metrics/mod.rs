@@ -10,6 +10,7 @@
 //! | `partitions` | partitions led and hosted here |
 //! | `requests` | produce, fetch, offset commits, admission |
 //! | `kafka` | the listener for clients of Kafka's protocol |
+//! | `apps` | the streams and HTTP calls of applications |
 //! | `security` | certificates, logins, denials, quotas |
 //! | `tenants` | the limits of tenants, and their use |
 //! | `groups` | consumer groups coordinated here: lag, members |
@@ -24,6 +25,7 @@
 //! The number of series is bounded by the local partitions, topics, shards, peers and failure
 //! codes. Consumer group series have a fixed limit.
 
+mod apps;
 mod bucket;
 mod endpoint;
 mod family;
@@ -50,6 +52,7 @@ pub use process::ProcessUsage;
 use scrape::Scrape;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use waymark_node_apps::Apps;
 use waymark_node_broker::Broker;
 use waymark_node_broker::access::AccessControl;
 use waymark_node_consensus::Consensus;
@@ -73,6 +76,7 @@ pub(super) struct Sources {
     pub(super) disk: Arc<dyn Disk>,
     /// The Kafka listener's statistics; `None` if there is no such listener.
     pub(super) kafka: Option<Arc<KafkaStats>>,
+    pub(super) apps: Apps,
     pub(super) access: Arc<AccessControl>,
     pub(super) tls: Option<Arc<Tls>>,
     /// What the endpoint demands of a scraper.
@@ -87,11 +91,12 @@ pub(super) struct Sources {
 type FamilyGroup = fn(&Scrape, &mut MetricsPage<'_>) -> fmt::Result;
 
 /// The family groups, in output order.
-const GROUPS: [FamilyGroup; 11] = [
+const GROUPS: [FamilyGroup; 12] = [
     process::write,
     partitions::write,
     requests::write,
     kafka::write,
+    apps::write,
     security::write,
     tenants::write,
     groups::write,
