@@ -8,6 +8,7 @@
 //! | `network`, `machine`, `cluster` | links, processes and disks of the cluster |
 //! | `faults`, `rot`, `operations` | the injected faults, and an operator's planned changes |
 //! | `kafka` | Kafka's own client libraries: their workloads and their judge |
+//! | `python_shop` | a program on the Python package, and its judge |
 //! | `tiers` | the bucket, and whether records have moved there |
 //! | `detection_stats`, `metrics` | whether nodes detected the corruption |
 //! | `runner` | the sequence of a run |
@@ -23,6 +24,7 @@ mod metrics;
 mod namespaces;
 mod network;
 mod operations;
+mod python_shop;
 mod rot;
 mod runner;
 mod tiers;
@@ -43,6 +45,7 @@ use self::cluster::ChaosCluster;
 pub use self::faults::ChaosFault;
 use self::kafka::LibraryPrograms;
 use self::namespaces::Namespaces;
+use self::runner::ClientPrograms;
 
 /// Nodes of the cluster.
 const NODES: u32 = 3;
@@ -60,6 +63,8 @@ pub enum ChaosScenario {
         references: bool,
         /// Those of Kafka's own client libraries that join the run; empty means all.
         kafka_clients: Option<Vec<String>>,
+        /// Whether a program on the Python package joins the run.
+        python: bool,
     },
     /// A node is down while this many bytes are written, and then catches up.
     Away(u64),
@@ -110,6 +115,8 @@ impl Chaos {
             }
             _ => LibraryPrograms::default(),
         };
+        let has_python = matches!(self.story, ChaosScenario::Faults { python: true, .. });
+        let python = has_python.then(python_shop::install_python).transpose()?;
         let namespaces = if self.shared {
             Namespaces::Shared("as asked for".to_owned())
         } else {
@@ -135,11 +142,11 @@ impl Chaos {
                 false
             }
         };
-        self.run_here(is_own, &programs.paths)
+        self.run_here(is_own, &ClientPrograms { kafka: programs.paths.clone(), python })
     }
 
     /// Runs the scenario in this process, which has namespaces of its own if `is_own` is set.
-    fn run_here(&self, is_own: bool, kafka_clients: &[PathBuf]) -> io::Result<ExitCode> {
+    fn run_here(&self, is_own: bool, programs: &ClientPrograms) -> io::Result<ExitCode> {
         let folder = tempfile::tempdir()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let make = match self.story {
@@ -161,7 +168,7 @@ impl Chaos {
         let history = runtime.block_on(async { History::real() });
         let ended = LocalSet::new().block_on(&runtime, async {
             tokio::select! {
-                ended = self.run_scenario(&mut cluster, kafka_clients, &history) => ended,
+                ended = self.run_scenario(&mut cluster, programs, &history) => ended,
                 _ = tokio::signal::ctrl_c() => Err(io::Error::new(io::ErrorKind::Interrupted, "interrupted")),
             }
         });
@@ -185,12 +192,12 @@ impl Chaos {
     async fn run_scenario(
         &self,
         cluster: &mut ChaosCluster,
-        kafka_clients: &[PathBuf],
+        programs: &ClientPrograms,
         history: &History,
     ) -> io::Result<ChaosEnded> {
         match &self.story {
             ChaosScenario::Faults { only, time, .. } => {
-                runner::run(cluster, self.seed, only, *time, kafka_clients, history).await
+                runner::run(cluster, self.seed, only, *time, programs, history).await
             }
             ChaosScenario::Away(bytes) => catch_up::run(cluster, self.seed, *bytes).await,
         }

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::task::spawn_blocking;
@@ -25,6 +26,7 @@ use super::cluster::{ChaosCluster, Make, SPARE};
 use super::detection_stats::{Before, DetectionStats};
 use super::faults::{ChaosFault, Undo};
 use super::kafka::{KafkaLoad, KafkaVerdict};
+use super::python_shop::PythonShop;
 use super::{ChaosEnded, tiers};
 
 /// The range of pauses between faults, in milliseconds. A fault may start before the effects of the
@@ -75,6 +77,15 @@ pub(super) fn make(only: &[ChaosFault], references: bool) -> Make {
     Make { small_disks, references, settings: [SETTINGS, REFERENCES].concat() }
 }
 
+/// The programs in other languages that join a run.
+#[derive(Debug)]
+pub(super) struct ClientPrograms {
+    /// One for each of Kafka's libraries.
+    pub(super) kafka: Vec<PathBuf>,
+    /// The interpreter for the Python package.
+    pub(super) python: Option<PathBuf>,
+}
+
 /// Runs clients as local tasks on the current thread.
 struct Tasks(SmallRng);
 
@@ -94,7 +105,7 @@ pub(super) async fn run(
     seed: u64,
     only: &[ChaosFault],
     time: Duration,
-    kafka_clients: &[PathBuf],
+    programs: &ClientPrograms,
     history: &History,
 ) -> io::Result<ChaosEnded> {
     let mut random = SmallRng::seed_from_u64(seed);
@@ -103,7 +114,9 @@ pub(super) async fn run(
     cluster.nodes().try_for_each(|node| cluster.start(node))?;
     let mut operator = clients.client(random.random());
     in_time("the cluster did not bootstrap", prepare(&mut operator, &LastError::default())).await?;
-    let kafka = KafkaLoad::start(cluster, kafka_clients, &mut random).await?;
+    let kafka = KafkaLoad::start(cluster, &programs.kafka, &mut random).await?;
+    let shop = programs.python.as_ref().map(|python| PythonShop::start(cluster, python));
+    let shop = OptionFuture::from(shop).await.transpose()?;
     let tiered = Vec::from_iter([RealClients::TOPIC].into_iter().chain(kafka.topic_to_tier()));
     tiers::enable(cluster, &tiered).await?;
     let possible = possible(cluster, &kafka, only)?;
@@ -123,7 +136,12 @@ pub(super) async fn run(
     .await?;
     // The records to read grow with the length of the run.
     let patience = PATIENCE + time / 4;
-    let verdict = kafka.finish(cluster, patience, &mut random).await?;
+    let mut verdict = kafka.finish(cluster, patience, &mut random).await?;
+    if let Some(shop) = shop {
+        let (summary, violations) = shop.finish(cluster).await?;
+        verdict.summary.push(summary);
+        verdict.violations.extend(violations);
+    }
     let (partitions, copies) = (clients.partitions(), clients.replicas());
     let (client, seen) = (real.patient(random.random(), PATIENCE), history.clone());
     let trouble = LastError::default();
@@ -273,15 +291,23 @@ pub(super) async fn ask(
     cluster: &ChaosCluster,
     question: &[&str],
 ) -> io::Result<Result<(), String>> {
+    Ok(output_of(cluster, question).await?.map(drop))
+}
+
+/// Like [`ask`], but returns what the command has printed.
+pub(super) async fn output_of(
+    cluster: &ChaosCluster,
+    question: &[&str],
+) -> io::Result<Result<String, String>> {
     let mut command = cluster.operator(question);
     // Clients run on this thread, so it must not block.
     #[allow(clippy::disallowed_methods, reason = "a run of real processes does not repeat anyway")]
     let asked = spawn_blocking(move || command.output()).await;
     let output = asked.map_err(io::Error::other)??;
-    if output.status.success() {
-        return Ok(Ok(()));
-    }
     let [said, why] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    if output.status.success() {
+        return Ok(Ok(said.into_owned()));
+    }
     Ok(Err(format!("`waymark {}`: {said}{why}", question.join(" "))))
 }
 

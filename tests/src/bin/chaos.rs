@@ -38,6 +38,9 @@ struct ChaosArguments {
     #[arg(long, value_name = "LIBRARY,…", num_args = 0..=1, value_delimiter = ',')]
     #[arg(conflicts_with = "away")]
     kafka_clients: Option<Vec<String>>,
+    /// A shop on the Python package works too. Needs Python 3 with venv
+    #[arg(long, conflicts_with = "away")]
+    python: bool,
     /// Nodes leave batches in journal files, and their references rot and are lost too; disks are
     /// filled only if --only asks for it
     #[arg(long, conflicts_with = "away")]
@@ -67,6 +70,7 @@ fn main() -> ExitCode {
         mut only,
         except,
         kafka_clients,
+        python,
         references,
         seed,
         waymark,
@@ -82,6 +86,7 @@ fn main() -> ExitCode {
             time: Duration::from_secs(60 * minutes),
             references,
             kafka_clients,
+            python,
         },
     };
     Chaos { program: waymark, seed, story, shared }.run()
