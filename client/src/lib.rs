@@ -102,6 +102,7 @@ pub use admin::{
     FailedJobs, GroupSettings, GroupType, JobOutcomes, LetterCause, MissingOriginal, OutcomeRates,
     RedriveOptions, RedriveReport, ShareCounts, ShareGroupLag,
 };
+pub use admin::{DefaultsChanged, TopicLoss};
 pub use admin::{Grant, Role};
 pub use admin::{MirrorCalls, PartialFailure, ShardReader};
 pub use admin::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};

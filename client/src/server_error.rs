@@ -87,6 +87,7 @@ call_answers! {
     TransactionDescription ShareHeartbeatResponse ReceiveResponse SettleResponse RedriveResponse
     DescribeSharePartitionsResponse GroupConfigsResponse DescribeTiersResponse CheckBucketResponse
     VerifyBundlesResponse RepairBundleResponse
+    DescribeTopicDefaultsResponse AlterTopicDefaultsResponse
     ListLimitsResponse ClaimBucketResponse DescribeAuditResponse ListAllowancesResponse
 }
 

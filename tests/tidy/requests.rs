@@ -230,6 +230,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("AddPartitionsRequest", "topics.rs", "topics validate_only timeout_ms"),
     ("NewPartitions", "topics.rs", "topic total"),
     ("DescribeConfigsRequest", "topics.rs", "topics keys"),
+    ("AlterTopicDefaultsRequest", "topic_defaults.rs", "changes validate_only timeout_ms"),
     ("AlterConfigsRequest", "topics.rs", "topics validate_only timeout_ms"),
     ("AlterTopicConfigs", "topics.rs", "topic changes expected_version"),
     ("ConfigChange", "convert/topics.rs", "key op value"),

@@ -15,6 +15,7 @@
 //! - `audit` enables and disables the audit topic; `audit_search` finds its records.
 //! - `backup` reads the files of a shard.
 //! - `limits`: the limits of tenants, and their use.
+//! - `topic_defaults`: the settings of topics that have no value of their own.
 //! - `allowances`: how much each team may have of what all share.
 //! - `bucket` describes tiered topics, and checks and claims the bucket.
 //! - `bundles` verifies and repairs offloaded records.
@@ -53,6 +54,7 @@ mod roles;
 mod rotation;
 mod schemas;
 mod several_calls;
+mod topic_defaults;
 mod topic_status;
 mod topics;
 mod transactions;
@@ -111,6 +113,7 @@ pub use schemas::{
     SubjectListing, SubjectListings,
 };
 pub use several_calls::PartialFailure;
+pub use topic_defaults::{DefaultsChanged, TopicLoss};
 pub use topic_status::{PartitionStatus, TopicSetting, TopicSettings};
 pub use transactions::{
     BlockingTransaction, TransactionDescription, TransactionListings, TransactionState,
@@ -158,6 +161,12 @@ impl Admin {
     #[cfg(feature = "cli")]
     pub(crate) fn prefer_another_node(&self) {
         self.client.prefer_another_node();
+    }
+
+    /// Returns the connection to the node that would get the next call.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn next_link(&self) -> Result<NodeLink> {
+        self.call("connecting", |link, _| std::future::ready(Ok(link))).await
     }
 
     /// Sends an idempotent request to any node, retrying even after a lost response.

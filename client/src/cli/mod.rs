@@ -51,6 +51,7 @@ pub mod reading;
 mod signals;
 mod size_arg;
 mod topic;
+mod topic_defaults;
 mod topic_delete_records;
 mod topic_describe;
 mod topic_erase;

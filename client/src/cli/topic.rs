@@ -9,10 +9,12 @@ use super::Context;
 use super::access::note_leftovers;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{rendered, table};
+use super::topic_defaults::{DefaultsArguments, defaults};
 use super::topic_delete_records::{DeleteRecordsArguments, delete_records};
 use super::topic_describe::{DescribeArguments, describe};
 use super::topic_erase::{EraseArguments, erase};
-use super::{topic_file, topic_setting};
+use super::topic_file;
+use super::topic_setting::{self, warn_of_message_limit};
 use crate::admin::{Admin, ConfigChange, NewTopic};
 use crate::error::ErrorCode;
 
@@ -27,6 +29,8 @@ pub enum TopicCommand {
     Describe(DescribeArguments),
     /// Add partitions, change settings
     Alter(AlterArguments),
+    /// Show or change the settings of all topics that have no value of their own
+    Defaults(DefaultsArguments),
     /// Delete topics with all their records
     Delete(DeleteArguments),
     /// Delete the oldest records of a topic, or all of them
@@ -107,6 +111,7 @@ pub(super) async fn run(command: TopicCommand, context: &mut Context<'_>) -> Res
         TopicCommand::List(arguments) => list(&admin, &arguments, context).await,
         TopicCommand::Describe(arguments) => describe(&admin, arguments, context).await,
         TopicCommand::Alter(arguments) => alter(&admin, arguments, context).await,
+        TopicCommand::Defaults(arguments) => defaults(&admin, arguments, context).await,
         TopicCommand::Delete(arguments) => delete(&admin, arguments, context).await,
         TopicCommand::DeleteRecords(arguments) => delete_records(&admin, arguments, context).await,
         TopicCommand::Erase(arguments) => erase(&admin, arguments, context).await,
@@ -161,18 +166,6 @@ async fn create(
         template.configs.iter().for_each(|(key, value)| warn_of_message_limit(key, value));
     }
     context.finished(first_failure)
-}
-
-/// A topic stores any `max.message.bytes`, but its partitions have a limit of their own.
-fn warn_of_message_limit(key: &str, value: &str) {
-    const LARGEST_BATCH: i64 = 16 << 20;
-    if key == "max.message.bytes"
-        && value.trim().parse().is_ok_and(|bytes: i64| bytes > LARGEST_BATCH)
-    {
-        print_note!(
-            "warning: max.message.bytes is above the limit of {LARGEST_BATCH} bytes, so larger batches are still refused"
-        );
-    }
 }
 
 #[derive(Debug, Serialize)]

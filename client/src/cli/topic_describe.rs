@@ -15,7 +15,7 @@ use crate::admin::{Admin, PartitionCompaction, PartitionTiers, TopicConfig, Topi
 pub struct DescribeArguments {
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// All settings, not only those that the topic has changed
+    /// All settings, not only those that the topic or the cluster's defaults have changed
     #[arg(long)]
     all: bool,
 }
@@ -66,10 +66,12 @@ pub(super) async fn describe(
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
     let outcomes = admin.describe_topics(arguments.topics.iter().cloned()).await?;
+    let defaults = cluster_defaults(admin).await?;
     let mut first_failure = None;
     for (name, outcome) in arguments.topics.iter().zip(outcomes) {
         let found = async {
             let (topic, configs) = (outcome?, admin.describe_configs(name).await?);
+            let configs = with_sources(configs, &defaults);
             let compaction = compaction(admin, name, &configs).await?;
             let tiers =
                 if configs.is_tiered() { admin.describe_tiers(name).await? } else { Vec::new() };
@@ -83,6 +85,26 @@ pub(super) async fn describe(
         }
     }
     context.finished(first_failure)
+}
+
+/// Returns the keys for which the cluster has a default of its own.
+async fn cluster_defaults(admin: &Admin) -> crate::Result<Vec<String>> {
+    let settings = match admin.topic_defaults().await {
+        Err(error) if error.is(crate::ErrorCode::Unsupported) => Vec::new(),
+        outcome => outcome?,
+    };
+    Ok(settings.into_iter().filter(|setting| setting.is_set).map(|setting| setting.key).collect())
+}
+
+/// Tells those from built-in defaults, which a node does not.
+fn with_sources(mut configs: TopicConfig, defaults: &[String]) -> TopicConfig {
+    let inherits = configs.topic != crate::AUDIT_TOPIC;
+    for entry in &mut configs.entries {
+        if inherits && entry.source == "DEFAULT" && defaults.contains(&entry.key) {
+            "CLUSTER".clone_into(&mut entry.source);
+        }
+    }
+    configs
 }
 
 /// Asks only about a compacted topic, because older nodes do not know the call.

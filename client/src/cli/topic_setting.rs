@@ -18,6 +18,18 @@ pub(super) fn parse(text: &str) -> Result<(String, String), String> {
     Ok((key, value))
 }
 
+/// A topic stores any `max.message.bytes`, but its partitions have a limit of their own.
+pub(super) fn warn_of_message_limit(key: &str, value: &str) {
+    const LARGEST_BATCH: i64 = 16 << 20;
+    if key == "max.message.bytes"
+        && value.trim().parse().is_ok_and(|bytes: i64| bytes > LARGEST_BATCH)
+    {
+        print_note!(
+            "warning: max.message.bytes is above the limit of {LARGEST_BATCH} bytes, so larger batches are still refused"
+        );
+    }
+}
+
 fn milliseconds(text: &str) -> Result<u128, String> {
     // A capital M may mean months, minutes or millions.
     let time = humantime::parse_duration(text).ok().filter(|_| !text.contains('M'));

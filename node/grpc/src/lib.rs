@@ -76,6 +76,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod throttling;
+mod topic_defaults;
 mod topic_refs;
 mod topics;
 mod transactions;
@@ -117,6 +118,7 @@ use waymark_proto::v1::record_service_server::RecordServiceServer;
 use waymark_proto::v1::rotation_service_server::RotationServiceServer;
 use waymark_proto::v1::schema_service_server::SchemaServiceServer;
 use waymark_proto::v1::share_service_server::ShareServiceServer;
+use waymark_proto::v1::topic_defaults_service_server::TopicDefaultsServiceServer;
 use waymark_proto::v1::topic_service_server::TopicServiceServer;
 use waymark_proto::v1::transaction_service_server::TransactionServiceServer;
 
@@ -185,7 +187,7 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 22] = [
+pub const SERVICES: [&str; 23] = [
     "waymark.v1.AccessService",
     "waymark.v1.AppService",
     "waymark.v1.AtomicWriteService",
@@ -206,6 +208,7 @@ pub const SERVICES: [&str; 22] = [
     "waymark.v1.RotationService",
     "waymark.v1.SchemaService",
     "waymark.v1.ShareService",
+    "waymark.v1.TopicDefaultsService",
     "waymark.v1.TopicService",
     "waymark.v1.TransactionService",
 ];
@@ -259,6 +262,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(RotationServiceServer))
         .add_service(served!(SchemaServiceServer))
         .add_service(served!(ShareServiceServer))
+        .add_service(served!(TopicDefaultsServiceServer))
         .add_service(served!(TopicServiceServer))
         .add_service(served!(TransactionServiceServer))
         .add_service(served!(Reflection<false>, |_, request| Box::pin(

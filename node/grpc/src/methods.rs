@@ -203,6 +203,8 @@ const METHODS: &[(&str, Method)] = &[
     ("/waymark.v1.ShareService/Receive", read("receive").charged(Rate::Consume)),
     ("/waymark.v1.ShareService/Redrive", change("redrive")),
     ("/waymark.v1.ShareService/Settle", change("settle").free()),
+    ("/waymark.v1.TopicDefaultsService/AlterTopicDefaults", change("alter_topic_defaults")),
+    ("/waymark.v1.TopicDefaultsService/DescribeTopicDefaults", read("describe_topic_defaults")),
     ("/waymark.v1.TopicService/AddPartitions", change("add_partitions")),
     ("/waymark.v1.TopicService/AlterConfigs", change("alter_configs")),
     ("/waymark.v1.TopicService/CreateTopics", change("create_topics")),

@@ -6,53 +6,72 @@ use waymark_node_broker::limits::MAX_METADATA;
 use waymark_node_broker::share::GroupSettings;
 use waymark_node_state::groups::MAX_MEMBERS;
 use waymark_node_state::topic_config::ValueKind::{self, Boolean, Int, List, Long, String as Text};
-use waymark_node_state::topic_config::{TopicConfig, all_keys};
+use waymark_node_state::topic_config::{TopicConfig, TopicDefaults};
 
 use super::KafkaService;
-use super::configs::config_type;
+use super::config_values::{DEFAULT, OF_THE_FILE, config_type};
 use super::connection::IDLE;
+use super::default_configs::described_defaults;
 use super::frames::LONGEST;
 use super::join_group::{INITIAL_DELAY, SESSIONS};
 use super::log_dirs::FOLDER;
 
-/// Kafka's config sources: the node's file, and a default.
-const OF_THE_FILE: i8 = 4;
-const DEFAULT: i8 = 5;
 const HOUR_MS: i64 = 3_600_000;
 
-/// Broker keys, and the topic keys whose defaults they are.
-const TOPIC_DEFAULTS: [(&str, &str); 12] = [
-    ("compression.type", "compression.type"),
-    ("log.cleanup.policy", "cleanup.policy"),
-    ("log.message.timestamp.after.max.ms", "message.timestamp.after.max.ms"),
-    ("log.message.timestamp.before.max.ms", "message.timestamp.before.max.ms"),
-    ("log.message.timestamp.type", "message.timestamp.type"),
-    ("log.retention.bytes", "retention.bytes"),
-    ("log.retention.ms", "retention.ms"),
-    ("log.roll.ms", "segment.ms"),
-    ("log.segment.bytes", "segment.bytes"),
-    ("message.max.bytes", "max.message.bytes"),
-    ("min.insync.replicas", "min.insync.replicas"),
-    ("unclean.leader.election.enable", "unclean.leader.election.enable"),
+/// What each key that is no default of topics means here.
+const DOCUMENTATION: [(&str, &str); 26] = [
+    ("advertised.listeners", "The address at which Kafka's clients are told to reach this node."),
+    ("auto.create.topics.enable", "A client may create a topic by asking for its metadata."),
+    ("broker.id", "The id of this node."),
+    ("broker.rack", "The rack of this node. Replicas spread over racks."),
+    ("connections.max.idle.ms", "A connection without a request for this long is closed."),
+    ("default.replication.factor", "The replicas of a topic whose creator names no number."),
+    ("delete.topic.enable", "Topics can always be deleted."),
+    ("group.consumer.session.timeout.ms", "A silent member of a consumer group is removed then."),
+    ("group.initial.rebalance.delay.ms", "A new classic group waits this long for more members."),
+    ("group.max.session.timeout.ms", "The longest session that a classic member may ask for."),
+    ("group.max.size", "The most members of a group."),
+    ("group.min.session.timeout.ms", "The shortest session that a classic member may ask for."),
+    ("listeners", "The same as advertised.listeners."),
+    ("log.dirs", "The name under which DescribeLogDirs shows this node's data."),
+    ("log.retention.check.interval.ms", "How often retention looks for segments to delete."),
+    ("log.retention.hours", "The built-in retention. log.retention.ms takes precedence."),
+    ("max.connections", "The most connections of clients to this node, over all protocols."),
+    ("max.connections.per.ip", "The most connections to this node from one address."),
+    ("node.id", "The id of this node."),
+    ("num.partitions", "The partitions of a topic whose creator names no number."),
+    ("offset.metadata.max.bytes", "The longest metadata of a committed offset."),
+    ("offsets.retention.minutes", "An empty group loses its offsets after this time."),
+    ("offsets.topic.replication.factor", "The replicas of committed offsets."),
+    ("process.roles", "Every node can serve clients and hold the catalog."),
+    ("producer.id.expiration.ms", "A partition forgets a producer that is idle for this long."),
+    ("socket.request.max.bytes", "The largest request."),
 ];
 
 type Setting = (&'static str, ValueKind, String);
 
 impl KafkaService {
-    /// Returns this node's settings in the order of their names. None can be changed by a request.
-    pub(super) fn broker_settings(&self) -> Vec<DescribeConfigsResourceResult> {
+    /// Returns this node's settings in the order of their names. A request can change only the
+    /// defaults of topics, and only for all nodes.
+    pub(super) fn broker_settings(
+        &self,
+        defaults: &TopicDefaults,
+        documented: bool,
+    ) -> Vec<DescribeConfigsResourceResult> {
         let configured = self.configured().into_iter().map(|setting| (setting, OF_THE_FILE));
         let all = configured.chain(fixed().map(|setting| (setting, DEFAULT)));
         let described = all.map(|((name, kind, value), source)| {
+            let documentation = DOCUMENTATION.iter().find(|(key, _)| documented && *key == name);
             DescribeConfigsResourceResult::default()
                 .with_name(StrBytes::from_static_str(name))
                 .with_value(Some(StrBytes::from_string(value)))
                 .with_read_only(true)
                 .with_config_source(source)
                 .with_config_type(config_type(kind))
-                .with_documentation(None)
+                .with_documentation(documentation.map(|(_, text)| StrBytes::from_static_str(text)))
         });
-        let mut described: Vec<_> = described.collect();
+        let mut described =
+            Vec::from_iter(described.chain(described_defaults(defaults, documented)));
         described.sort_by(|one, other| one.name.cmp(&other.name));
         described
     }
@@ -117,9 +136,5 @@ fn fixed() -> impl Iterator<Item = Setting> {
         ("process.roles", List, "broker,controller".to_owned()),
         ("socket.request.max.bytes", Int, LONGEST.to_string()),
     ];
-    let defaults = TOPIC_DEFAULTS.into_iter().filter_map(|(name, of_topics)| {
-        let key = all_keys().find(|key| key.name == of_topics)?;
-        Some((name, key.kind, key.default.to_owned()))
-    });
-    limits.into_iter().chain(defaults)
+    limits.into_iter()
 }

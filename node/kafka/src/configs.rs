@@ -11,59 +11,36 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, alter_configs_response,
     incremental_alter_configs_response,
 };
-use kafka_protocol::protocol::StrBytes;
-use tokio::time::{Duration, Instant};
+use tokio::time::Instant;
 use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::admin::stage_config;
 use waymark_node_broker::admin::{ConfigOperation, NamedTopic, NewConfigs, Topic};
 use waymark_node_budget::Repeats;
 use waymark_node_state::mirror::TopicMirror;
-use waymark_node_state::topic_config::{TopicKey, ValueKind, all_keys};
+use waymark_node_state::topic_config::{ValueKind, all_keys};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::mirror;
 
 use super::KafkaService;
 use super::config_resources::{CLIENT_METRICS, GROUP, LOGGER, NODE, TOPIC};
+use super::config_values::{
+    Change, ConfigChange, DEFAULT, OF_THE_CLUSTER, OF_THE_TOPIC, WITHIN, config_type, setting, text,
+};
+use super::default_configs::described_defaults;
 use super::error_codes::{Family, code_of, message_of, outcome_of};
 use super::metadata::legal_name;
 use super::turns::in_turns;
 
-/// Kafka's config sources.
-const OF_THE_TOPIC: i8 = 1;
-const DEFAULT: i8 = 5;
-/// Timeout of a config change.
-pub(super) const WITHIN: Duration = Duration::from_secs(30);
-
-/// The operation to apply to a setting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Change {
-    Set,
-    ToDefault,
-    Append,
-    Subtract,
-}
-
-/// One requested change: the setting's name, the operation and its value.
-pub(super) struct ConfigChange {
-    pub(super) name: String,
-    pub(super) change: Change,
-    pub(super) value: String,
-}
-
-impl ConfigChange {
-    fn edits_list(&self) -> bool {
-        matches!(self.change, Change::Append | Change::Subtract)
-    }
-}
-
-pub(super) fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
-}
-
 fn not_of_a_topic() -> Failure {
-    let why = "settings of nodes are in their configuration files; only those of topics and \
-               groups change here";
+    let why = "only the settings of topics and groups change here, and the defaults of all topics \
+               (--entity-type brokers --entity-default); those of a node are in its configuration \
+               file";
     Failure::new(FailureCode::InvalidArgument, why.to_owned())
+}
+
+/// Returns whether a resource stands for all brokers.
+fn is_default_broker(kind: i8, name: &str) -> bool {
+    kind == NODE && name.is_empty()
 }
 
 impl KafkaService {
@@ -106,10 +83,13 @@ impl KafkaService {
                 topic_settings(&topic, documented).chain(origin).collect()
             }
             NODE if resource.resource_name.parse() == Ok(self.parts.node.0) => {
-                self.broker_settings()
+                self.broker_settings(&self.admin().topic_defaults()?, documented)
             }
-            // Settings that hold for all nodes would be dynamic ones, and there are none.
-            NODE if resource.resource_name.is_empty() => Vec::new(),
+            NODE if resource.resource_name.is_empty() => {
+                let defaults = self.admin().topic_defaults()?;
+                let all = described_defaults(&defaults, documented);
+                all.filter(|setting| setting.config_source == OF_THE_CLUSTER).collect()
+            }
             NODE => {
                 let why = "ask the node whose settings these are".to_owned();
                 return Err(Failure::new(FailureCode::InvalidArgument, why));
@@ -155,6 +135,9 @@ impl KafkaService {
                 if resource.resource_type == GROUP {
                     return self.change_group(name, changes?, false, request.validate_only).await;
                 }
+                if is_default_broker(resource.resource_type, name) {
+                    return self.change_defaults(changes?, false, request.validate_only).await;
+                }
                 let topic = self.topic_to_change(resource.resource_type, name).await?;
                 self.change_topic(&topic, changes?, request.validate_only).await
             };
@@ -186,6 +169,9 @@ impl KafkaService {
                     return self
                         .change_group(name, set.collect(), true, request.validate_only)
                         .await;
+                }
+                if is_default_broker(resource.resource_type, name) {
+                    return self.change_defaults(set.collect(), true, request.validate_only).await;
                 }
                 let topic = self.topic_to_change(resource.resource_type, name).await?;
                 let named: BTreeSet<&str> = configs.iter().map(|config| &*config.name).collect();
@@ -244,10 +230,8 @@ fn changed_values(
 ) -> Result<Vec<(String, Option<String>)>, Failure> {
     let mut ops = BTreeMap::new();
     for change in changes {
-        let is_single = |key: &TopicKey| key.name == change.name && key.kind != ValueKind::List;
-        if change.edits_list() && all_keys().any(is_single) {
-            let why = format!("topic config {} is not a list: set it instead", change.name);
-            return Err(Failure::new(FailureCode::InvalidConfig, why));
+        if let Some(key) = all_keys().find(|key| key.name == change.name) {
+            change.check_kind(key)?;
         }
         let value = changed_value(&topic, &change);
         stage_config(&mut topic, &mut ops, change.name, value)?;
@@ -257,28 +241,7 @@ fn changed_values(
 
 /// Returns the new value of a setting, or `None` for the default.
 fn changed_value(topic: &Topic, wanted: &ConfigChange) -> Option<String> {
-    let listed = |text: &str| {
-        let words = text.split(',').map(|word| word.trim().to_owned());
-        words.filter(|word| !word.is_empty()).collect::<Vec<_>>()
-    };
-    let default = all_keys().find(|key| key.name == wanted.name).map_or("", |key| key.default);
-    let now = || listed(topic.configs.get(&wanted.name).map_or(default, String::as_str));
-    match wanted.change {
-        Change::Set => Some(wanted.value.clone()),
-        Change::ToDefault => None,
-        Change::Append => {
-            let (mut words, new) = (now(), listed(&wanted.value));
-            let present: BTreeSet<String> = words.iter().cloned().collect();
-            words.extend(new.into_iter().filter(|word| !present.contains(word)));
-            Some(words.join(","))
-        }
-        Change::Subtract => {
-            let gone: BTreeSet<String> = listed(&wanted.value).into_iter().collect();
-            let mut words = now();
-            words.retain(|word| !gone.contains(word));
-            Some(words.join(","))
-        }
-    }
+    wanted.applied_to(topic.setting(&wanted.name).unwrap_or_default())
 }
 
 /// Returns all settings of a topic, including defaults.
@@ -286,7 +249,10 @@ pub(super) fn topic_settings(
     topic: &Topic,
     documented: bool,
 ) -> impl Iterator<Item = DescribeConfigsResourceResult> {
-    all_keys().map(move |key| setting(key, &topic.configs, OF_THE_TOPIC, documented))
+    all_keys().map(move |key| match topic.configs.contains_key(key.name) {
+        true => setting(key, &topic.configs, OF_THE_TOPIC, documented),
+        false => setting(key, topic.defaults.values(), OF_THE_CLUSTER, documented),
+    })
 }
 
 /// Returns the entry that names the source of a topic that is a mirror, or was one.
@@ -298,37 +264,6 @@ fn origin(TopicMirror { source, .. }: &TopicMirror) -> DescribeConfigsResourceRe
         .with_config_source(DEFAULT)
         .with_config_type(config_type(ValueKind::String))
         .with_documentation(None)
-}
-
-/// Returns Kafka's number for a type of values.
-pub(super) fn config_type(kind: ValueKind) -> i8 {
-    match kind {
-        ValueKind::Boolean => 1,
-        ValueKind::String => 2,
-        ValueKind::Int => 3,
-        ValueKind::Long => 5,
-        ValueKind::Double => 6,
-        ValueKind::List => 7,
-    }
-}
-
-/// Describes a setting of a resource whose own `values` have this `source`.
-pub(super) fn setting(
-    key: &TopicKey,
-    values: &BTreeMap<String, String>,
-    source: i8,
-    documented: bool,
-) -> DescribeConfigsResourceResult {
-    let own = values.get(key.name);
-    let value = own.map_or(key.default, |value| value.trim());
-    // Kafka shows the value as it has parsed it.
-    let value = if key.kind == ValueKind::Boolean { &value.to_lowercase() } else { value };
-    DescribeConfigsResourceResult::default()
-        .with_name(text(key.name))
-        .with_value(Some(text(value)))
-        .with_config_source(if own.is_some() { source } else { DEFAULT })
-        .with_config_type(config_type(key.kind))
-        .with_documentation(documented.then(|| text(key.doc)))
 }
 
 #[cfg(test)]

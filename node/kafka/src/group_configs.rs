@@ -9,7 +9,7 @@ use waymark_node_broker::share::{GROUP_KEYS, GroupConfigChange};
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::KafkaService;
-use super::configs::{Change, ConfigChange, WITHIN, setting};
+use super::config_values::{Change, ConfigChange, WITHIN, setting};
 
 /// Kafka's source of a value that was set for the group.
 const OF_THE_GROUP: i8 = 8;

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use waymark_node_broker::admin::{CatalogQuorum, CatalogReplica};
 
 use super::KafkaService;
-use super::configs::text;
+use super::config_values::text;
 use super::error_codes::{Family, UNKNOWN_TOPIC_OR_PARTITION, code_of, message_of};
 use super::members::WITHIN;
 use super::metadata::broker;

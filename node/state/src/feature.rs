@@ -61,11 +61,13 @@ pub enum Feature {
     LetterAuthors,
     /// Each team has an allowance of what all clients share, such as groups and producers.
     Allowances,
+    /// The cluster has defaults for the settings of topics.
+    TopicDefaults,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -91,6 +93,7 @@ impl Feature {
         Self::ShareOutcomes,
         Self::LetterAuthors,
         Self::Allowances,
+        Self::TopicDefaults,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -122,6 +125,7 @@ impl Feature {
             Self::ShareOutcomes => "share-outcomes",
             Self::LetterAuthors => "letter-authors",
             Self::Allowances => "allowances",
+            Self::TopicDefaults => "topic-defaults",
         }
     }
 
@@ -172,6 +176,7 @@ impl Feature {
             }
             Self::LetterAuthors => "dead letters keep to the rights and limits of their author",
             Self::Allowances => "no team can use up groups, producers or schemas for the others",
+            Self::TopicDefaults => "one setting, such as retention, may hold for all topics",
         }
     }
 

@@ -139,10 +139,11 @@ impl CatalogCommand {
                 KeySet::Tiering => return Some(Feature::TieredStorage),
             },
             Self::AlterGroup { .. } => return Some(Feature::ShareGroups),
+            Self::AlterTopicDefaults { .. } => return Some(Feature::TopicDefaults),
             Self::ClaimBucket { .. } => return Some(Feature::TieredStorage),
             Self::AuditTopic(_) => return Some(Feature::Teams),
-            Self::Audited(record, _) if !record.whole_change.is_empty() => {
-                return Some(Feature::Teams);
+            Self::Audited(record, inner) if !record.whole_change.is_empty() => {
+                return inner.feature().max(Some(Feature::Teams));
             }
             Self::AuditedFairly(_, inner) => return inner.feature().max(Some(Feature::Allowances)),
             Self::Schema(_) => return Some(Feature::Schemas),

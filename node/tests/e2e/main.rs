@@ -85,6 +85,7 @@ mod single_node;
 mod slips;
 mod startup;
 mod tiering;
+mod topic_defaults;
 mod transactions;
 mod unreachable;
 mod upgrade;

@@ -9,7 +9,7 @@ use std::{env, fs};
 use waymark_client::config::{CLIENT_KEYS, CONSUMER_KEYS, Key, PRODUCER_KEYS, SECURITY_KEYS};
 use waymark_node::broker::share::GROUP_KEYS;
 use waymark_node::config::Config;
-use waymark_node::state::topic_config::{TOPIC_KEYS, TopicKey, all_keys};
+use waymark_node::state::topic_config::{DEFAULT_KEYS, TOPIC_KEYS, TopicKey, all_keys};
 
 use crate::cluster::{Cluster, Program, eventually};
 use crate::metrics::get;
@@ -131,11 +131,15 @@ fn the_page_of_topic_settings_has_every_key() {
     let row = |key: &TopicKey| setting_row(key.name, key.default, key.range, key.doc);
     let effective: String = TOPIC_KEYS.iter().map(row).collect();
     let inert: String = all_keys().filter(|key| !TOPIC_KEYS.contains(key)).map(row).collect();
+    let defaults = DEFAULT_KEYS.map(|(key, of_brokers)| format!("| `{key}` | `{of_brokers}` |\n"));
+    let defaults = defaults.concat();
     let text = format!(
         "`waymark topic create` and `waymark topic alter` set these, and so do Kafka's tools.\n\n\
          {SETTING_COLUMNS}\n{effective}\n## Accepted without effect\n\n\
          Kafka's tools send these with many topics, so a node checks them, stores them and reads them back.\n\n\
-         {SETTING_COLUMNS}\n{inert}"
+         {SETTING_COLUMNS}\n{inert}\n## Cluster defaults\n\n\
+         These can have [a default for all topics](../topic-defaults.md).\n\n\
+         | setting | its name in `kafka-configs --entity-type brokers` |\n|---|---|\n{defaults}"
     );
     assert_current("topic-settings.md", "Topic settings", &text);
 }

@@ -43,6 +43,7 @@ pub fn orders() -> Topic {
         replication: 3,
         version: 1,
         configs: BTreeMap::new(),
+        defaults: waymark_node_state::topic_config::TopicDefaults::default(),
     }
 }
 

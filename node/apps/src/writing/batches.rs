@@ -41,8 +41,8 @@ pub(super) struct PlannedBatch {
 
 /// Returns the size of the largest batch that a topic takes.
 pub(super) fn batch_limit(topic: &Topic) -> i32 {
-    let own = topic.configs.iter().filter(|(key, _)| *key == "max.message.bytes");
-    let config = TopicConfig::parse(own.map(|(key, value)| (key.as_str(), value.as_str())));
+    const KEY: &str = "max.message.bytes";
+    let config = TopicConfig::parse(topic.setting(KEY).map(|value| (KEY, value)));
     config.unwrap_or_default().settings(0).max_message_bytes
 }
 
@@ -146,7 +146,9 @@ mod tests {
     fn topic(limit: i32) -> Topic {
         let configs = BTreeMap::from([("max.message.bytes".to_owned(), limit.to_string())]);
         let name = "orders".to_owned();
-        Topic { id: TopicId([1; 16]), name, partitions: 3, replication: 1, version: 1, configs }
+        let id = TopicId([1; 16]);
+        let defaults = waymark_node_state::topic_config::TopicDefaults::default();
+        Topic { id, name, partitions: 3, replication: 1, version: 1, configs, defaults }
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! The rights that topics, offsets and the cluster need. A call that takes the id of a topic from a
-//! lookup, or tells no more than every client's metadata, is passed on as it is.
+//! The rights that offsets, erasures and the cluster need. A call that takes the id of a topic from
+//! a lookup, or tells no more than every client's metadata, is passed on as it is.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,9 +9,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_macros::async_impl;
 use waymark_node_state::Features;
-use waymark_node_state::access::Operation::{
-    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read,
-};
+use waymark_node_state::access::Operation::{Alter, Delete, Describe, Read};
 use waymark_node_state::access::Resource;
 use waymark_node_state::command::CommitOffsets;
 use waymark_node_state::groups::Actor;
@@ -23,9 +21,9 @@ use super::audit::ChangeInFlight;
 use super::guard::Guard;
 use crate::admin::{
     Admin, ClusterAdmin, Commits, ConfigOperation, EpochEnd, ErasureAdmin, ErasureProgress,
-    FoundOffset, GroupCommit, KeyErasure, NamedTopic, NewConfigs, NewTopic, NodeState, NodeView,
-    OffsetAdmin, OffsetSpec, PartitionLocation, PartitionStatus, Problem, Programs,
-    ReplicaComparison, StateComparison, Topic, TopicAdmin, WantedOffsets,
+    FoundOffset, GroupCommit, KeyErasure, NodeState, NodeView, OffsetAdmin, OffsetSpec,
+    PartitionLocation, PartitionStatus, Problem, Programs, ReplicaComparison, StateComparison,
+    Topic, TopicAdmin, WantedOffsets,
 };
 use crate::logs::Isolation;
 
@@ -46,107 +44,6 @@ impl Guard {
 
     pub(super) fn name_of(&self, topic: TopicId) -> String {
         self.topic_name(topic).unwrap_or_else(|| topic.to_string())
-    }
-
-    fn shown(&self, named: &NamedTopic) -> String {
-        named.name.clone().or_else(|| Some(self.name_of(named.id?))).unwrap_or_default()
-    }
-}
-
-#[async_impl]
-impl TopicAdmin for Guard {
-    async fn topic(&self, named: &NamedTopic) -> Result<Topic, Failure> {
-        self.check_named(Describe, named).await?;
-        self.parts().admin.topic(named).await
-    }
-
-    async fn topic_to_show_configs(&self, named: &NamedTopic) -> Result<Topic, Failure> {
-        self.check_named(DescribeConfigs, named).await?;
-        self.parts().admin.topic(named).await
-    }
-
-    async fn topic_to_alter_configs(&self, named: &NamedTopic) -> Result<Topic, Failure> {
-        self.check_named(AlterConfigs, named).await?;
-        self.parts().admin.newest_topic(named).await
-    }
-
-    async fn newest_catalog(&self, deadline: Instant) -> Result<(), Failure> {
-        self.parts().admin.newest_catalog(deadline).await
-    }
-
-    fn topic_name(&self, topic: TopicId) -> Option<String> {
-        self.parts().admin.topic_name(topic)
-    }
-
-    async fn topics(&self, after: &str, limit: usize) -> Result<Vec<Topic>, Failure> {
-        let (mut shown, mut after) = (Vec::new(), after.to_owned());
-        loop {
-            let page = self.parts().admin.topics(&after, limit).await?;
-            let last = page.last().filter(|_| page.len() == limit).map(|it| it.name.clone());
-            for topic in page {
-                if shown.len() < limit && self.may(Describe, Resource::topic(&topic.name))? {
-                    shown.push(topic);
-                }
-            }
-            let Some(last) = last.filter(|_| shown.len() < limit) else { return Ok(shown) };
-            after = last;
-        }
-    }
-
-    async fn create_topic(
-        &self,
-        topic: NewTopic,
-        change: ConfigOperation,
-    ) -> Result<Topic, Failure> {
-        if !self.is_exempt && self.acls_allow(Create, Resource::CLUSTER) != Ok(true) {
-            self.check(Create, Resource::topic(&topic.name))?;
-        }
-        if topic.id.is_some_and(super::is_audit_topic_id) {
-            let why = "only the audit topic has such an id: choose another, or none";
-            return Err(Failure::new(FailureCode::InvalidArgument, why));
-        }
-        let what = format!("create topic {}", topic.name);
-        self.logging_unless_dry(&what, change, self.recording(&what).create_topic(topic, change))
-            .await
-    }
-
-    async fn delete_topic(
-        &self,
-        topic: &NamedTopic,
-        change: ConfigOperation,
-    ) -> Result<Topic, Failure> {
-        self.check_named(Delete, topic).await?;
-        let what = format!("delete topic {}", self.shown(topic));
-        self.logging_unless_dry(&what, change, self.recording(&what).delete_topic(topic, change))
-            .await
-    }
-
-    async fn add_partitions(
-        &self,
-        topic: &NamedTopic,
-        total: i32,
-        change: ConfigOperation,
-    ) -> Result<Topic, Failure> {
-        self.check_named(Alter, topic).await?;
-        let what = format!("raise topic {} to {total} partitions", self.shown(topic));
-        let admin = self.recording(&what);
-        self.logging_unless_dry(&what, change, admin.add_partitions(topic, total, change)).await
-    }
-
-    async fn alter_configs(
-        &self,
-        configs: NewConfigs,
-        change: ConfigOperation,
-    ) -> Result<Topic, Failure> {
-        self.check_id(AlterConfigs, configs.topic).await?;
-        let edits = configs.ops.iter().map(|(key, value)| match value {
-            Some(value) => format!("{key}={value}"),
-            None => format!("{key} to its default"),
-        });
-        let edits = edits.collect::<Vec<_>>().join(", ");
-        let what = format!("alter topic {}: {edits}", self.name_of(configs.topic));
-        self.logging_unless_dry(&what, change, self.recording(&what).alter_configs(configs, change))
-            .await
     }
 }
 

@@ -10,18 +10,17 @@ mod metrics;
 mod mirror;
 mod nodes;
 mod offsets;
+mod topics;
 mod transactions;
 mod whole;
 
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
-use std::time::Duration;
 
 pub use self::erasure::{ErasureAdmin, ErasureProgress, KeyErasure};
 use async_trait::async_trait;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 pub use waymark_node_consensus::{
     CompactionStatus, Directory, NodeInfo, PartitionStatus, Program, Programs,
 };
@@ -48,76 +47,15 @@ pub use self::nodes::{
 pub use self::offsets::{
     Commits, EpochEnd, FoundOffset, GroupCommit, OffsetAdmin, OffsetSpec, WantedOffsets,
 };
-
+pub use self::topics::{
+    ConfigOperation, DefaultsEffect, LOOKUP_TIME, NamedTopic, NewConfigs, NewTopic, Topic,
+    TopicAdmin,
+};
 pub use self::transactions::{
     AtomicOutcome, AtomicRequest, ConnectionAge, EndRequest, InitRequest, TransactionAdmin,
     TransactionStatus, TransactionalProducer,
 };
 pub use self::whole::{Admin, SharedAdmin};
-
-/// The timeout of a lookup's catalog barrier.
-pub const LOOKUP_TIME: Duration = Duration::from_secs(5);
-
-/// A topic by name, by id or by both; both must agree.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamedTopic {
-    /// Its name.
-    pub name: Option<String>,
-    /// Its id.
-    pub id: Option<TopicId>,
-}
-
-/// A topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Topic {
-    /// Its id.
-    pub id: TopicId,
-    /// Its name.
-    pub name: String,
-    /// How many partitions it has.
-    pub partitions: i32,
-    /// Its replication factor.
-    pub replication: i32,
-    /// Incremented by each change.
-    pub version: i64,
-    /// Settings that differ from the defaults.
-    pub configs: BTreeMap<String, String>,
-}
-
-/// A topic to create.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NewTopic {
-    /// Its name, already checked.
-    pub name: String,
-    /// Chosen by the caller, so that the call can be retried. If `None`, the node generates the id.
-    pub id: Option<TopicId>,
-    /// `None`: the cluster's default.
-    pub partitions: Option<i32>,
-    /// `None`: the cluster's default.
-    pub replication: Option<i32>,
-    /// Settings, key and value.
-    pub configs: Vec<(String, String)>,
-}
-
-/// Options of a request that changes a topic.
-#[derive(Debug, Clone, Copy)]
-pub struct ConfigOperation {
-    /// Validates the request without applying it.
-    pub validate_only: bool,
-    /// The deadline for the response.
-    pub deadline: Instant,
-}
-
-/// New settings of a topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NewConfigs {
-    /// The topic.
-    pub topic: TopicId,
-    /// Key and value; `None` restores the default.
-    pub ops: Vec<(String, Option<String>)>,
-    /// If set, the change applies only to this version of the topic.
-    pub expected_version: Option<i64>,
-}
 
 /// The leader and replicas of a partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -209,89 +147,6 @@ pub struct StateComparison {
     pub index: u64,
     /// Each replica's digest in hexadecimal, or why there is none.
     pub replicas: Vec<(NodeId, Result<String, Failure>)>,
-}
-
-/// Topic lookup, creation, alteration and deletion.
-#[async_trait]
-pub trait TopicAdmin: Send + Sync + Debug + 'static {
-    /// Looks up a topic. Reports it as missing only after a linearizable read of the catalog.
-    async fn topic(&self, named: &NamedTopic) -> Result<Topic, Failure>;
-
-    /// Waits until the local catalog includes everything committed before the call (S14).
-    async fn newest_catalog(&self, deadline: Instant) -> Result<(), Failure>;
-
-    /// Looks up a topic after a linearizable read of the catalog. Every final refusal that rests on
-    /// a topic's id, size or settings needs this, because the local catalog may lag.
-    async fn newest_topic(&self, named: &NamedTopic) -> Result<Topic, Failure> {
-        if !mutants::planted!("refuses-by-stale-catalog") {
-            self.newest_catalog(Instant::now() + LOOKUP_TIME).await?;
-        }
-        self.topic(named).await
-    }
-
-    /// Looks up a topic that the caller expects to have this partition. If the result lacks it, the
-    /// partition did not exist when the call began.
-    async fn topic_with(&self, named: &NamedTopic, partition: i32) -> Result<Topic, Failure> {
-        match self.topic(named).await? {
-            topic if partition < topic.partitions => Ok(topic),
-            _ => self.newest_topic(named).await,
-        }
-    }
-
-    /// Looks up a topic for a call that shows its settings.
-    async fn topic_to_show_configs(&self, named: &NamedTopic) -> Result<Topic, Failure> {
-        self.topic(named).await
-    }
-
-    /// Looks up a topic for a call that changes its settings.
-    async fn topic_to_alter_configs(&self, named: &NamedTopic) -> Result<Topic, Failure> {
-        self.newest_topic(named).await
-    }
-
-    /// Waits for the newest catalog if the local one lacks the topic of a committed offset, which
-    /// would otherwise count as deleted.
-    async fn learn_topics_of(&self, commits: &[GroupCommit]) -> Result<(), Failure> {
-        let mut of_each_topic = commits.chunk_by(|one, next| one.at.topic == next.at.topic);
-        if of_each_topic.all(|commits| self.topic_name(commits[0].at.topic).is_some()) {
-            return Ok(());
-        }
-        self.newest_catalog(Instant::now() + LOOKUP_TIME).await
-    }
-
-    /// Returns a topic's name from the local catalog.
-    fn topic_name(&self, topic: TopicId) -> Option<String>;
-
-    /// Lists at most `limit` topics in name order, starting after `after`.
-    async fn topics(&self, after: &str, limit: usize) -> Result<Vec<Topic>, Failure>;
-
-    /// Creates a topic and waits until every partition is usable.
-    async fn create_topic(
-        &self,
-        topic: NewTopic,
-        change: ConfigOperation,
-    ) -> Result<Topic, Failure>;
-
-    /// Deletes a topic.
-    async fn delete_topic(
-        &self,
-        topic: &NamedTopic,
-        change: ConfigOperation,
-    ) -> Result<Topic, Failure>;
-
-    /// Increases the partition count to `total`.
-    async fn add_partitions(
-        &self,
-        topic: &NamedTopic,
-        total: i32,
-        change: ConfigOperation,
-    ) -> Result<Topic, Failure>;
-
-    /// Changes a topic's settings.
-    async fn alter_configs(
-        &self,
-        configs: NewConfigs,
-        change: ConfigOperation,
-    ) -> Result<Topic, Failure>;
 }
 
 /// Cluster operations: nodes, partition locations, health, upgrades and replica comparisons.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use waymark_node_base::mutants;
 use waymark_node_consensus::spread_pool;
 use waymark_node_state::catalog::{Catalog, MAX_PARTITIONS, TopicPhase};
-use waymark_node_state::topic_config::{KeySet, TopicConfig, all_keys};
+use waymark_node_state::topic_config::{KeySet, TopicConfig, TopicDefaults, all_keys};
 use waymark_node_state::{CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
@@ -27,12 +27,13 @@ struct Spec {
 }
 
 /// The defaults for values that the caller omitted, and the cluster's limits.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Defaults {
     partitions: i32,
     replication: u32,
     nodes: u32,
     keys: KeySet,
+    settings: TopicDefaults,
 }
 
 /// A topic that has passed its checks.
@@ -52,8 +53,11 @@ impl BrokerCore {
         let id = topic.id.unwrap_or_else(|| self.new_topic_id());
         let keys = self.keys_once_founded(&topic, change).await?;
         topic.configs.retain(|(key, value)| !is_implied(keys, key, value));
-        let spec = spec(topic, self.defaults(keys))?;
-        self.check_tiering(&spec.name, None, &spec.configs, change).await?;
+        let defaults = self.defaults(keys)?;
+        let spec = spec(topic, &defaults)?;
+        let config = defaults.settings.config(&spec.configs, keys, spec.replication);
+        let untiered = TopicConfig::default();
+        self.check_tiering(&spec.name, &untiered, &config.unwrap_or_default(), change).await?;
         if change.validate_only {
             self.catalog_barrier(change.deadline).await?;
             return self
@@ -78,20 +82,15 @@ impl BrokerCore {
     pub(super) async fn check_tiering(
         &self,
         name: &str,
-        before: Option<&BTreeMap<String, String>>,
-        configs: &BTreeMap<String, String>,
+        before: &TopicConfig,
+        after: &TopicConfig,
         change: ConfigOperation,
     ) -> Result<(), Failure> {
-        let parse = |configs: &BTreeMap<String, String>| {
-            let pairs = configs.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-            TopicConfig::parse(pairs).unwrap_or_default()
-        };
-        let (before, after) = (before.map(parse).unwrap_or_default(), parse(configs));
         if after.tiering.is_enabled && !before.tiering.is_enabled {
             let allowed = self.check_may_tier(change.deadline).await;
             return allowed.map_err(|failure| about(name, failure.code, &failure.message));
         }
-        let allowed = after.check_change_from(&before);
+        let allowed = after.check_change_from(before);
         allowed.map_err(|error| about(name, FailureCode::InvalidConfig, error.to_string()))
     }
 
@@ -139,10 +138,12 @@ impl BrokerCore {
         Ok(self.topic_keys())
     }
 
-    fn defaults(&self, keys: KeySet) -> Defaults {
+    fn defaults(&self, keys: KeySet) -> Result<Defaults, Failure> {
         let nodes = u32::try_from(self.consensus.directory().staying().len()).unwrap_or(u32::MAX);
         let replication = self.options.cluster.replication.min(nodes).max(1);
-        Defaults { partitions: self.options.default_partitions(), replication, nodes, keys }
+        let settings = self.catalog(|catalog| catalog.topic_defaults().clone())?;
+        let partitions = self.options.default_partitions();
+        Ok(Defaults { partitions, replication, nodes, keys, settings })
     }
 
     fn new_topic_id(&self) -> TopicId {
@@ -171,7 +172,7 @@ fn is_founded(catalog: &Catalog) -> bool {
     catalog.has_pools() || mutants::planted!("first-pool-by-a-topic")
 }
 
-fn spec(topic: NewTopic, defaults: Defaults) -> Result<Spec, Failure> {
+fn spec(topic: NewTopic, defaults: &Defaults) -> Result<Spec, Failure> {
     let wrong = |code, message: String| about(&topic.name, code, message);
     check_topic_name(&topic.name)
         .map_err(|error| wrong(FailureCode::InvalidTopicName, error.to_string()))?;
@@ -200,7 +201,8 @@ fn spec(topic: NewTopic, defaults: Defaults) -> Result<Spec, Failure> {
             return Err(bad_config(format!("topic config {key} is given twice")));
         }
     }
-    check_configs(&configs, defaults.keys, replication).map_err(bad_config)?;
+    let checked = defaults.settings.checked_config(&configs, defaults.keys, replication);
+    checked.map_err(|error| bad_config(error.to_string()))?;
     Ok(Spec { name: topic.name, partitions, replication, configs })
 }
 
@@ -209,17 +211,6 @@ fn spec(topic: NewTopic, defaults: Defaults) -> Result<Spec, Failure> {
 pub(super) fn is_implied(keys: KeySet, key: &str, value: &str) -> bool {
     !keys.has(key, value)
         && all_keys().any(|it| it.name == key && it.default.eq_ignore_ascii_case(value))
-}
-
-/// Validates topic settings for a replication factor.
-pub(super) fn check_configs(
-    configs: &BTreeMap<String, String>,
-    keys: KeySet,
-    replication: u32,
-) -> Result<(), String> {
-    let pairs = configs.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    let config = TopicConfig::parse_within(keys, pairs).map_err(|error| error.to_string())?;
-    config.check_replication(replication).map_err(|error| error.to_string())
 }
 
 /// Returns the result that creating the topic would have, for a dry run.
@@ -231,6 +222,7 @@ fn prospective(catalog: &Catalog, id: TopicId, spec: Spec) -> Result<Topic, Fail
         replication: i32::try_from(spec.replication).unwrap_or(i32::MAX),
         version: 1,
         configs: spec.configs,
+        defaults: catalog.topic_defaults().clone(),
     };
     partition_limit::check_new(catalog, id, &asked.name, asked.partitions)?;
     let present = catalog.topic(id).or_else(|| catalog.topic_named(&asked.name));
@@ -250,8 +242,10 @@ mod tests {
     use super::*;
     use crate::tests::catalog::{bootstrapped, catalog_with, topic_id};
 
-    const DEFAULTS: Defaults =
-        Defaults { partitions: 4, replication: 3, nodes: 3, keys: KeySet::Kafka };
+    fn defaults() -> Defaults {
+        let settings = TopicDefaults::default();
+        Defaults { partitions: 4, replication: 3, nodes: 3, keys: KeySet::Kafka, settings }
+    }
 
     fn wanted(name: &str) -> NewTopic {
         let configs = Vec::new();
@@ -259,7 +253,7 @@ mod tests {
     }
 
     fn code(topic: NewTopic) -> Option<FailureCode> {
-        spec(topic, DEFAULTS).err().map(|failure| failure.code)
+        spec(topic, &defaults()).err().map(|failure| failure.code)
     }
 
     #[test]
@@ -276,7 +270,7 @@ mod tests {
 
     #[test]
     fn what_is_left_out_is_the_cluster_s_default() {
-        let spec = spec(wanted("a"), DEFAULTS).unwrap();
+        let spec = spec(wanted("a"), &defaults()).unwrap();
         assert_eq!((spec.partitions, spec.replication), (4, 3));
     }
 

@@ -20,6 +20,7 @@ impl From<&TopicEntry> for Topic {
             replication: i32::try_from(entry.replication).unwrap_or(i32::MAX),
             version: i64::try_from(entry.version).unwrap_or(i64::MAX),
             configs: entry.configs.clone(),
+            defaults: entry.defaults.clone(),
         }
     }
 }

@@ -8,12 +8,14 @@
 //! | `catalog` | catalog proposals and read barriers |
 //! | `create` | validating and creating topics |
 //! | `plan` | dry runs of changes to existing topics |
+//! | `defaults` | the cluster's defaults for the settings of topics |
 //! | `message_limit` | warnings of a `max.message.bytes` that no partition takes |
 //! | `partition_limit` | early refusals of partitions beyond a tenant's limit |
 //! | `driver` | propagating topic changes to the shards |
 
 mod catalog;
 mod create;
+mod defaults;
 pub(super) mod driver;
 mod lookup;
 mod message_limit;
@@ -28,12 +30,15 @@ use create::is_implied;
 use plan::{grown, resettled};
 use tokio::time::Instant;
 use waymark_macros::async_impl;
+use waymark_node_state::topic_config::{KeySet, TopicDefaults};
 use waymark_node_state::{Catalog, CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 
 use super::Broker;
-use super::admin::{ConfigOperation, NamedTopic, NewConfigs, NewTopic, Topic, TopicAdmin};
+use super::admin::{
+    ConfigOperation, DefaultsEffect, NamedTopic, NewConfigs, NewTopic, Topic, TopicAdmin,
+};
 use super::mirror::of_mirror;
 use super::refusal::failure;
 
@@ -150,7 +155,9 @@ impl TopicAdmin for Broker {
             .retain(|(key, value)| value.as_ref().is_none_or(|it| !is_implied(keys, key, it)));
         let before = present.configs.clone();
         let planned = resettled(present, &configs, keys, change.validate_only)?;
-        self.core.check_tiering(&planned.name, Some(&before), &planned.configs, change).await?;
+        let [before, after] = [&before, &planned.configs]
+            .map(|own| planned.defaults.config(own, KeySet::Tiering, u32::MAX).unwrap_or_default());
+        self.core.check_tiering(&planned.name, &before, &after, change).await?;
         if change.validate_only {
             let (topic, ops, expected_version) = (planned.id, configs.ops.clone(), None);
             self.check_audit_topic(&CatalogCommand::AlterTopic {
@@ -169,5 +176,17 @@ impl TopicAdmin for Broker {
         let command =
             self.audited(CatalogCommand::AlterTopic { topic, ops, keys, expected_version });
         self.core.change_topic(topic, command, FailureCode::InvalidConfig, change).await
+    }
+
+    fn topic_defaults(&self) -> Result<TopicDefaults, Failure> {
+        self.core.catalog(|catalog| catalog.topic_defaults().clone())
+    }
+
+    async fn alter_topic_defaults(
+        &self,
+        ops: Vec<(String, Option<String>)>,
+        change: ConfigOperation,
+    ) -> Result<DefaultsEffect, Failure> {
+        defaults::alter(self, ops, change).await
     }
 }

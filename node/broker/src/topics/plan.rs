@@ -6,7 +6,6 @@ use waymark_node_state::topic_config::KeySet;
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::about;
-use super::create::check_configs;
 use crate::admin::{NewConfigs, Topic};
 
 /// Returns the topic with its partition count increased to `total`.
@@ -49,8 +48,8 @@ pub(super) fn resettled(
         };
     }
     let replication = u32::try_from(topic.replication).unwrap_or(0);
-    check_configs(&topic.configs, keys, replication)
-        .map_err(|message| refuse(FailureCode::InvalidConfig, message))?;
+    let checked = topic.defaults.checked_config(&topic.configs, keys, replication);
+    checked.map_err(|error| refuse(FailureCode::InvalidConfig, error.to_string()))?;
     topic.version = topic.version.saturating_add(i64::from(topic.configs != before));
     Ok(topic)
 }
@@ -65,7 +64,16 @@ mod tests {
     fn topic() -> Topic {
         let configs = BTreeMap::from([("retention.ms".to_owned(), "5".to_owned())]);
         let name = "a".to_owned();
-        Topic { id: topic_id(1), name, partitions: 3, replication: 3, version: 7, configs }
+        let defaults = waymark_node_state::topic_config::TopicDefaults::default();
+        Topic {
+            id: topic_id(1),
+            name,
+            partitions: 3,
+            replication: 3,
+            version: 7,
+            configs,
+            defaults,
+        }
     }
 
     fn set(key: &str, value: Option<&str>) -> NewConfigs {

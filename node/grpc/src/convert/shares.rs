@@ -235,7 +235,8 @@ pub(crate) fn configs(configs: GroupConfigs) -> v1::GroupConfigsResponse {
         !known.key.doc.starts_with("No effect") || configs.values.contains_key(known.key.name)
     };
     let shown = GROUP_KEYS.iter().filter(is_shown);
-    let entries = shown.map(|known| config_entry(&configs.values, &known.key)).collect();
+    let entries =
+        shown.map(|known| config_entry(&configs.values, &known.key, known.key.default)).collect();
     let dead_letter_problem = configs.dead_letter_problem.unwrap_or_default();
     v1::GroupConfigsResponse { entries, dead_letter_problem, ..Default::default() }
 }

@@ -77,13 +77,17 @@ pub(crate) fn config_op(
     change: &v1::ConfigChange,
     topic: &Topic,
 ) -> Result<(String, Option<String>), Failure> {
+    edited(change, topic.setting(&change.key).unwrap_or_default())
+}
+
+/// Returns the key and new value that a change produces from the value `now`.
+pub(crate) fn edited(
+    change: &v1::ConfigChange,
+    now: &str,
+) -> Result<(String, Option<String>), Failure> {
     let bad = |message: String| refuse(FailureCode::InvalidConfig, message);
     let key = all_keys().find(|key| key.name == change.key);
-    let now = || {
-        let default = key.map_or("", |key| key.default);
-        let set = topic.configs.get(&change.key).map_or(default, String::as_str);
-        set.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned)
-    };
+    let now = || now.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned);
     let list = |words: Vec<String>| match key.map(|key| key.kind) {
         Some(ValueKind::List) => Ok(Some(words.join(","))),
         _ => Err(bad(format!("topic config {} is not a list", change.key))),
@@ -116,13 +120,21 @@ pub(crate) fn config_entries(
         return Err(refuse(FailureCode::InvalidConfig, message));
     }
     let asked = |key: &&TopicKey| match keys {
-        [] => TOPIC_KEYS.contains(key) || topic.configs.contains_key(key.name),
+        [] => {
+            let is_set = |values: &BTreeMap<String, String>| values.contains_key(key.name);
+            TOPIC_KEYS.contains(key) || is_set(&topic.configs) || is_set(topic.defaults.values())
+        }
         named => named.iter().any(|name| name == key.name),
     };
-    Ok(all_keys().filter(asked).map(|key| config_entry(&topic.configs, key)).collect())
+    let entry = |key| config_entry(&topic.configs, key, topic.defaults.value_of(key));
+    Ok(all_keys().filter(asked).map(entry).collect())
 }
 
-pub(super) fn config_entry(values: &BTreeMap<String, String>, key: &TopicKey) -> v1::ConfigEntry {
+pub(crate) fn config_entry(
+    values: &BTreeMap<String, String>,
+    key: &TopicKey,
+    default: &str,
+) -> v1::ConfigEntry {
     let set = values.get(key.name);
     let source = if set.is_some() { v1::ConfigSource::Topic } else { v1::ConfigSource::Default };
     let kind = match key.kind {
@@ -135,9 +147,9 @@ pub(super) fn config_entry(values: &BTreeMap<String, String>, key: &TopicKey) ->
     };
     v1::ConfigEntry {
         key: key.name.to_owned(),
-        value: Some(set.map_or(key.default, String::as_str).to_owned()),
+        value: Some(set.map_or(default, String::as_str).to_owned()),
         source: source.into(),
-        default_value: key.default.to_owned(),
+        default_value: default.to_owned(),
         value_type: kind.to_owned(),
         range: key.range.to_owned(),
         doc: key.doc.to_owned(),

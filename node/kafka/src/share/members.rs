@@ -21,7 +21,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 
 use super::invalid;
 use crate::KafkaService;
-use crate::configs::text;
+use crate::config_values::text;
 use crate::error_codes::{Family, code_of, message_of};
 use crate::group_admin::{client_host, state_of_kip_848};
 use crate::members::{WITHIN, check_ids, legal_names};

@@ -106,7 +106,8 @@ impl StepChecker<'_> {
         let caller = self.caller;
         match &step.change {
             PlannedChange::Values { name, changes } => match name {
-                EntryName::Topic(topic) => self.check_topic(topic, step.effect, changes).await,
+                EntryName::TopicDefaults => self.check_defaults().await,
+                EntryName::Topic(topic) => self.check_topic(topic, step, changes).await,
                 EntryName::Group(group) => self.check_group(group, changes).await,
                 EntryName::Subject(subject) => caller.lack(AlterConfigs, topic_of(subject)).await,
                 _ => caller.lack(AlterConfigs, Resource::CLUSTER).await,
@@ -129,13 +130,18 @@ impl StepChecker<'_> {
         Ok(None)
     }
 
+    /// Asks only for the right and the feature: earlier steps change the topics that must fit.
+    async fn check_defaults(&self) -> Objection {
+        objection(self.admin.alter_topic_defaults([], true).await)
+    }
+
     async fn check_topic(
         &self,
         topic: &str,
-        effect: StepEffect,
+        step: &PlannedStep,
         changes: &[ValueChange],
     ) -> Objection {
-        let exists = effect != StepEffect::Add;
+        let exists = step.effect != StepEffect::Add;
         if exists {
             let grows = changes.iter().any(|change| change.key == PARTITIONS);
             let has_settings = changes.iter().any(|change| change.key != PARTITIONS);
@@ -150,6 +156,8 @@ impl StepChecker<'_> {
             [ErrorCode::TopicExists, ErrorCode::PermissionDenied, ErrorCode::PolicyViolation];
         match self.admin.mirror_calls().validate(self.new_topic(topic)).await {
             Err(error) if exists && of_existing.into_iter().any(|code| error.is(code)) => Ok(None),
+            // The plan has checked the settings under the new defaults, which the node lacks yet.
+            Err(error) if error.is(ErrorCode::InvalidConfig) && step.follows_defaults() => Ok(None),
             Err(error) if error.is(ErrorCode::PolicyViolation) && self.alters_limit_of(topic) => {
                 Ok(None)
             }

@@ -7,9 +7,10 @@ use waymark_client::{
 };
 use waymark_node::state::access::{QuotaEntity, Team};
 
-use super::cluster::{ClusterView, client_acl};
+use super::cluster::{ClusterView, client_acl, own_settings};
 use super::model::{
     COMPATIBILITY, ENFORCED, EntryName, MODE, PARTITIONS, RATES, REPLICATION, STORED_BYTES,
+    topic_settings,
 };
 use super::plan::{PlannedChange, PlannedStep, StepEffect, ValueChange};
 
@@ -20,7 +21,8 @@ pub(super) async fn execute(admin: &Admin, step: &PlannedStep, view: &ClusterVie
     let removes = step.effect == StepEffect::Remove;
     let changed = match &step.change {
         PlannedChange::Values { name, changes } => {
-            return Box::pin(change_values(admin, name, changes, view)).await;
+            let version = Box::pin(judged_version(admin, step, name, view)).await?;
+            return Box::pin(change_values(admin, name, changes, version)).await;
         }
         PlannedChange::Version { subject, number, schema, skips_check: false, .. } => {
             return register(admin, subject, *number, schema).await;
@@ -42,6 +44,25 @@ pub(super) async fn execute(admin: &Admin, step: &PlannedStep, view: &ClusterVie
         PlannedChange::Acls(acls) => admin.add_acls(acls.iter().map(client_acl)).await?,
     };
     Ok(warnings(changed))
+}
+
+/// Returns the version of an existing topic's settings by which its losses were judged.
+async fn judged_version(
+    admin: &Admin,
+    step: &PlannedStep,
+    name: &EntryName,
+    view: &ClusterView,
+) -> Result<Option<i64>, Failure> {
+    let EntryName::Topic(topic) = name else { return Ok(None) };
+    let seen = view.topic_versions.get(topic).copied();
+    if seen.is_none() || !step.follows_defaults() {
+        return Ok(seen);
+    }
+    let found = admin.topic_settings(std::slice::from_ref(topic), &[]).await?.pop().transpose()?;
+    let before = view.contents.entries.get(name).into_iter().flat_map(topic_settings);
+    let own = found.as_ref().map(|now| own_settings(&now.settings)).unwrap_or_default();
+    let unchanged = found.filter(|_| topic_settings(&own).eq(before));
+    Ok(unchanged.map(|now| now.version).or(seen))
 }
 
 fn warnings(changed: AccessChanged) -> Vec<String> {
@@ -88,12 +109,16 @@ async fn change_values(
     admin: &Admin,
     name: &EntryName,
     changes: &[ValueChange],
-    view: &ClusterView,
+    topic_version: Option<i64>,
 ) -> StepOutcome {
     // The cluster takes 0 for no limit.
     let amount = |key: &str| new_value(changes, key).map(|amount| amount.unwrap_or(0_i64));
     let changed = match name {
-        EntryName::Topic(topic) => return change_topic(admin, topic, changes, view).await,
+        EntryName::TopicDefaults => {
+            admin.alter_topic_defaults(config_changes(changes), false).await?;
+            return Ok(Vec::new());
+        }
+        EntryName::Topic(topic) => return change_topic(admin, topic, changes, topic_version).await,
         EntryName::Group(group) => {
             let now = admin.alter_group_settings(group, config_changes(changes), false).await?;
             let waiting = |why| format!("the dead letters of {name} have to wait: {why}");
@@ -143,13 +168,11 @@ async fn change_topic(
     admin: &Admin,
     topic: &str,
     changes: &[ValueChange],
-    view: &ClusterView,
+    version: Option<i64>,
 ) -> StepOutcome {
     let partitions = new_value(changes, PARTITIONS).flatten();
-    if let Some(version) = view.topic_versions.get(topic) {
-        // The losses were judged by this version of the settings.
-        let altered =
-            admin.alter_topic(topic, partitions, config_changes(changes), Some(*version)).await;
+    if version.is_some() {
+        let altered = admin.alter_topic(topic, partitions, config_changes(changes), version).await;
         altered.map_err(|failed| Failure::from(failed.error).after(failed.done))?;
         return Ok(Vec::new());
     }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use waymark_client::SchemaDefinition;
 use waymark_node::state::access::{Acl, QuotaEntity, Team};
+use waymark_node::state::topic_config::{TopicConfigError, TopicDefaults};
 
 pub(super) const PARTITIONS: &str = "partitions";
 pub(super) const REPLICATION: &str = "replication-factor";
@@ -20,6 +21,7 @@ pub(super) type EntryValues = BTreeMap<String, String>;
 /// A part of the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FileSection {
+    TopicDefaults,
     Topics,
     Groups,
     Registry,
@@ -32,7 +34,8 @@ pub(super) enum FileSection {
 }
 
 impl FileSection {
-    pub(super) const ALL: [Self; 9] = [
+    pub(super) const ALL: [Self; 10] = [
+        Self::TopicDefaults,
         Self::Topics,
         Self::Groups,
         Self::Registry,
@@ -46,6 +49,7 @@ impl FileSection {
 
     pub(super) fn key(self) -> &'static str {
         match self {
+            Self::TopicDefaults => "topic-defaults",
             Self::Topics => "topics",
             Self::Groups => "groups",
             Self::Registry => "registry",
@@ -68,6 +72,7 @@ impl FileSection {
 /// exist first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EntryName {
+    TopicDefaults,
     Topic(String),
     Group(String),
     Registry,
@@ -80,6 +85,7 @@ pub(super) enum EntryName {
 impl EntryName {
     pub(super) fn section(&self) -> FileSection {
         match self {
+            Self::TopicDefaults => FileSection::TopicDefaults,
             Self::Topic(_) => FileSection::Topics,
             Self::Group(_) => FileSection::Groups,
             Self::Registry => FileSection::Registry,
@@ -97,7 +103,10 @@ impl EntryName {
             | Self::Subject(name)
             | Self::Limit(name)
             | Self::Allowances(Team::Prefix(name)) => name.starts_with(prefix),
-            Self::Registry | Self::Quota(_) | Self::Allowances(Team::User(_)) => prefix.is_empty(),
+            Self::TopicDefaults
+            | Self::Registry
+            | Self::Quota(_)
+            | Self::Allowances(Team::User(_)) => prefix.is_empty(),
         }
     }
 }
@@ -105,6 +114,7 @@ impl EntryName {
 impl fmt::Display for EntryName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::TopicDefaults => f.write_str("the topic defaults"),
             Self::Topic(name) => write!(f, "topic {name:?}"),
             Self::Group(name) => write!(f, "group {name:?}"),
             Self::Registry => f.write_str("the registry"),
@@ -184,6 +194,11 @@ pub(super) fn is_acl_within(acl: &Acl, prefix: &str) -> bool {
 pub(super) fn topic_settings(values: &EntryValues) -> impl Iterator<Item = (&str, &str)> {
     let pairs = values.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     pairs.filter(|(key, _)| ![PARTITIONS, REPLICATION].contains(key))
+}
+
+/// Checks the values of the topic defaults.
+pub(super) fn as_defaults(values: &EntryValues) -> Result<TopicDefaults, TopicConfigError> {
+    TopicDefaults::default().changed(topic_settings(values).map(|(key, value)| (key, Some(value))))
 }
 
 /// Takes a prefix also as `acl` writes it, with a star at its end.

@@ -16,6 +16,7 @@ mod restore;
 pub mod steps;
 mod successors;
 pub mod topic;
+mod topic_defaults;
 mod topics;
 mod topology;
 
@@ -27,6 +28,7 @@ pub use restore::{LoweredOffset, RestoreChanges, RestoreTarget};
 pub use steps::PendingStep;
 pub(crate) use successors::Successor;
 pub use topic::{TopicEntry, TopicPhase};
+pub use topic_defaults::DefaultsPlan;
 pub use topics::MAX_PARTITIONS;
 pub use topology::{BalanceSettings, Move, NodeList, NodePhase, NodeRecord, ShardAssignment};
 pub(crate) use topology::{Registration, Topology};
@@ -39,6 +41,7 @@ use super::group_slot::{GROUP_SLOTS, group_slot, scattered};
 use super::reply::{Refusal, Reply};
 use super::schemas::{SchemaChange, SchemaEntry, SchemaRegistry};
 use super::tiering::BucketClaim;
+use super::topic_config::TopicDefaults;
 
 /// Bits of a producer id below the cluster's salt.
 const PRODUCER_COUNTER_BITS: u32 = 40;
@@ -66,6 +69,7 @@ pub struct Catalog {
     /// By replication factor; which shards a pool has follows from `shards`.
     pub(crate) pools: BTreeMap<u32, Pool>,
     pub(crate) topics: BTreeMap<TopicId, TopicEntry>,
+    pub(crate) topic_defaults: TopicDefaults,
     /// Name index derived from `topics`. Omits topics being deleted, whose names are free again.
     pub(crate) names: BTreeMap<String, TopicId>,
     /// By the names of recently deleted topics.
@@ -117,6 +121,7 @@ impl Default for Catalog {
             incarnations: BTreeMap::new(),
             pools: BTreeMap::new(),
             topics: BTreeMap::new(),
+            topic_defaults: TopicDefaults::default(),
             names: BTreeMap::new(),
             successors: BTreeMap::new(),
             access: AccessState::default(),
@@ -166,6 +171,7 @@ impl Catalog {
                 self.check_own_settings(topic, &ops)?;
                 self.alter_topic(topic, ops, keys, expected_version)
             }
+            CatalogCommand::AlterTopicDefaults { ops } => self.alter_topic_defaults(&ops),
             CatalogCommand::AddPartitions { topic, total } => {
                 self.check_own_partitions(topic)?;
                 self.add_partitions(topic, total)

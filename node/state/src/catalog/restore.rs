@@ -22,7 +22,7 @@ use crate::majority;
 use crate::reply::Refusal;
 use crate::shard::ShardState;
 use crate::tiering::BucketClaim;
-use crate::topic_config::TopicConfig;
+use crate::topic_config::{KeySet, TopicConfig};
 use crate::transactions::Coordinator;
 
 /// What a group's history says about the changes of a restore.
@@ -150,8 +150,11 @@ impl RestoreTarget {
         if let Some(from) = retention_ms.filter(|_| self.keeps_expired) {
             set("retention.ms", from, "-1".to_owned());
         }
-        let pairs = topic.configs.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        topic.config = TopicConfig::parse(pairs).map_err(|it| Refusal::Invalid(it.to_string()))?;
+        let config = topic.defaults.config(&topic.configs, KeySet::Tiering, topic.replication);
+        topic.config = match topic.phase {
+            TopicPhase::Deleting => TopicConfig::without_defaults(&topic.configs),
+            _ => config.map_err(|error| Refusal::Invalid(error.to_string()))?,
+        };
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use waymark_proto::ids::{PartitionId, ShardId, TopicId};
 
 use crate::command::{PartitionRole, PartitionSettings};
 use crate::mirror::TopicMirror;
-use crate::topic_config::TopicConfig;
+use crate::topic_config::{TopicConfig, TopicDefaults};
 
 /// Progress of propagating a topic's change to its shards (S16).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,9 @@ pub struct TopicEntry {
     pub replication: u32,
     /// Configuration that differs from the defaults, as given, by key.
     pub configs: BTreeMap<String, String>,
-    /// The whole configuration; follows from `configs`.
+    /// The cluster's defaults, as far as they hold for it.
+    pub defaults: TopicDefaults,
+    /// The whole configuration; follows from `configs` and `defaults`.
     pub config: TopicConfig,
     /// Partition p lives in `partition_shards[p]`.
     pub partition_shards: Vec<ShardId>,
@@ -49,6 +51,12 @@ pub struct TopicEntry {
 }
 
 impl TopicEntry {
+    /// Detaches a deleted topic from the defaults, so that later ones need not fit it.
+    pub(crate) fn drop_defaults(&mut self) {
+        self.defaults = TopicDefaults::default();
+        self.config = TopicConfig::without_defaults(&self.configs);
+    }
+
     /// Returns the link of a mirror topic that is not promoted.
     #[must_use]
     pub fn mirror_link(&self) -> Option<u64> {

@@ -10,7 +10,7 @@ use super::{Catalog, TopicEntry, TopicPhase};
 use crate::access::{AUDIT_TOPIC, is_audit_topic_id};
 use crate::mirror::TopicMirror;
 use crate::reply::{Refusal, Reply};
-use crate::topic_config::{KeySet, TopicConfig};
+use crate::topic_config::{KeySet, TopicConfig, TopicDefaults};
 
 /// Maximum partitions per topic: twice the target for a whole cluster, yet few enough to keep the
 /// entry that opens them small.
@@ -50,7 +50,8 @@ impl Catalog {
             return Err(Refusal::TopicExists(spec.name));
         }
         let count = check_partitions(spec.partitions)?;
-        let config = check_config(&configs, spec.keys, spec.replication)?;
+        let defaults = self.defaults_of(id, &spec.name);
+        let config = check_config(&defaults, &configs, spec.keys, spec.replication)?;
         // The cluster has no audit topic yet while it creates one.
         if spec.name != AUDIT_TOPIC || !is_audit_topic_id(id) {
             self.check_partition_limit(&spec.name, count)?;
@@ -62,6 +63,7 @@ impl Catalog {
             name: spec.name.clone(),
             replication: spec.replication,
             configs,
+            defaults,
             config,
             partition_shards,
             phase: TopicPhase::Creating,
@@ -113,7 +115,7 @@ impl Catalog {
                 None => configs.remove(&key),
             };
         }
-        let config = check_config(&configs, keys, topic.replication)?;
+        let config = check_config(&topic.defaults, &configs, keys, topic.replication)?;
         let allowed = config.check_change_from(&topic.config);
         allowed.map_err(|error| Refusal::Invalid(error.to_string()))?;
         if configs == topic.configs {
@@ -162,6 +164,7 @@ impl Catalog {
             return Ok(reply(topic));
         }
         topic.phase = TopicPhase::Deleting;
+        topic.drop_defaults();
         topic.version += 1;
         let (deleting, name) = (reply(topic), topic.name.clone());
         self.names.remove(&name);
@@ -208,13 +211,11 @@ pub(super) fn check_partitions(partitions: i32) -> Result<usize, Refusal> {
 }
 
 fn check_config(
+    defaults: &TopicDefaults,
     configs: &BTreeMap<String, String>,
     keys: KeySet,
     replication: u32,
 ) -> Result<TopicConfig, Refusal> {
-    let pairs = configs.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    let config = TopicConfig::parse_within(keys, pairs)
-        .map_err(|error| Refusal::Invalid(error.to_string()))?;
-    let fits = config.check_replication(replication);
-    fits.map(|()| config).map_err(|error| Refusal::Invalid(error.to_string()))
+    let config = defaults.checked_config(configs, keys, replication);
+    config.map_err(|error| Refusal::Invalid(error.to_string()))
 }

@@ -72,6 +72,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
         CatalogCommand::AuditedFairly(record, inner) => Kind::AuditedFairly(audited(record, inner)),
         CatalogCommand::CreateTopic { .. } => stored_create(command)?,
         CatalogCommand::AlterTopic { .. } => stored_alter(command)?,
+        CatalogCommand::AlterTopicDefaults { ops } => stored_defaults(ops),
     })
 }
 
@@ -143,13 +144,18 @@ fn stored_bootstrap(command: &CatalogCommand) -> Option<Kind> {
     }))
 }
 
+fn stored_op((key, value): &(String, Option<String>)) -> stored::alter_topic_entry::Op {
+    stored::alter_topic_entry::Op { key: key.clone(), value: value.clone() }
+}
+
+fn stored_defaults(ops: &[(String, Option<String>)]) -> Kind {
+    let ops = ops.iter().map(stored_op).collect();
+    Kind::AlterTopicDefaults(stored::AlterTopicDefaultsEntry { ops })
+}
+
 fn stored_alter(command: &CatalogCommand) -> Option<Kind> {
     let CatalogCommand::AlterTopic { topic, ops, keys, expected_version } = command else {
         return None;
-    };
-    let op = |(key, value): &(String, Option<String>)| stored::alter_topic_entry::Op {
-        key: key.clone(),
-        value: value.clone(),
     };
     let kind = match keys {
         KeySet::Original => Kind::AlterTopic,
@@ -162,7 +168,7 @@ fn stored_alter(command: &CatalogCommand) -> Option<Kind> {
     };
     Some(kind(stored::AlterTopicEntry {
         topic_id: topic_bytes(*topic),
-        ops: ops.iter().map(op).collect(),
+        ops: ops.iter().map(stored_op).collect(),
         // Versions count changes, so they never reach 2^63.
         expected_version: expected_version
             .map(|version| i64::try_from(version).unwrap_or(i64::MAX)),
@@ -248,6 +254,11 @@ pub(super) fn alter(
     })
 }
 
+pub(super) fn alter_defaults(entry: stored::AlterTopicDefaultsEntry) -> CatalogCommand {
+    let ops = entry.ops.into_iter().map(|op| (op.key, op.value)).collect();
+    CatalogCommand::AlterTopicDefaults { ops }
+}
+
 pub(super) fn delete(
     it: &stored::DeleteTopicEntry,
     successor_epoch: Option<i32>,
@@ -289,6 +300,7 @@ impl fmt::Display for CatalogCommand {
             Self::AlterTopic { topic, ops, .. } => {
                 write!(f, "alter {} configs of topic {topic}", ops.len())
             }
+            Self::AlterTopicDefaults { ops } => write!(f, "alter {} topic defaults", ops.len()),
             Self::AddPartitions { topic, total } => {
                 write!(f, "raise topic {topic} to {total} partitions")
             }

@@ -205,7 +205,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         | Kind::ReplicaReplaced(_) | Kind::AllocateProducerIds(_) | Kind::Access(_)
         | Kind::Topology(_) | Kind::Audited(_) | Kind::AlterGroup(_) | Kind::ActivateFeatures(_)
         | Kind::CreateTopicWithTiering(_) | Kind::AlterTopicWithTiering(_) | Kind::ClaimBucket(_)
-        | Kind::AuditTopic(_) | Kind::AuditedFairly(_)
+        | Kind::AuditTopic(_) | Kind::AuditedFairly(_) | Kind::AlterTopicDefaults(_)
         => from_catalog_kind(kind).map(Command::Catalog),
     }
 }
@@ -216,6 +216,7 @@ fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
     use KeySet::LargeMessageLimit;
     Ok(match kind {
         Kind::AuditTopic(entry) => Catalog::AuditTopic(audit_topic::change(entry)?),
+        Kind::AlterTopicDefaults(entry) => catalog_commands::alter_defaults(entry),
         Kind::ClaimBucket(entry) => tiering::claim_bucket(entry),
         Kind::CreateTopicWithTiering(entry) => create(entry, KeySet::Tiering)?,
         Kind::AlterTopicWithTiering(entry) => alter(entry, KeySet::Tiering)?,

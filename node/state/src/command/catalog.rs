@@ -99,6 +99,11 @@ pub enum CatalogCommand {
         /// Only if the topic has this version.
         expected_version: Option<u64>,
     },
+    /// Change the cluster's defaults for the configuration of topics.
+    AlterTopicDefaults {
+        /// Key and new value; `None` restores the built-in one.
+        ops: Vec<(String, Option<String>)>,
+    },
     /// Add partitions to a topic.
     AddPartitions {
         /// The topic.

@@ -8,9 +8,10 @@ use super::key::{CATALOG, KeyWriter, read_key};
 use super::{RowError, read, row};
 use crate::catalog::{Bootstrap, Catalog, Pool};
 use crate::codec::tiering::{claim, stored_claim};
-use crate::codec::values::{node, stored_node};
+use crate::codec::values::{node, stored_config, stored_node};
 use crate::reply::Row;
 use crate::tiering::BucketClaim;
+use crate::topic_config::TopicDefaults;
 
 const FAMILY: &str = "catalog";
 
@@ -26,6 +27,7 @@ fn to_stored(catalog: &Catalog, bootstrap: Bootstrap) -> CatalogRow {
         replication: *replication,
         next: u32::try_from(pool.next).unwrap_or(0),
     };
+    let defaults = catalog.topic_defaults.values().iter();
     CatalogRow {
         cluster_id: Bytes::copy_from_slice(&bootstrap.cluster.0),
         producer_salt: bootstrap.producer_salt,
@@ -38,6 +40,7 @@ fn to_stored(catalog: &Catalog, bootstrap: Bootstrap) -> CatalogRow {
         bucket_claim: (catalog.bucket_claim != BucketClaim::default())
             .then(|| stored_claim(catalog.bucket_claim)),
         pools: catalog.pools.iter().map(cursor).collect(),
+        topic_defaults: defaults.map(|(key, value)| stored_config(key, value)).collect(),
     }
 }
 
@@ -61,6 +64,9 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
     catalog.slot_shards = message.slot_shards.into_iter().map(ShardId).collect();
     catalog.scatters_slots = message.scatters_slots;
     catalog.bucket_claim = claim(message.bucket_claim);
+    let defaults = message.topic_defaults.iter();
+    let defaults = defaults.map(|pair| (pair.key.as_str(), Some(pair.value.as_str())));
+    catalog.topic_defaults = TopicDefaults::default().changed(defaults)?;
     let pool = |cursor: PoolCursor| {
         (cursor.replication, Pool::new(Vec::new(), usize::try_from(cursor.next).unwrap_or(0)))
     };

@@ -9,7 +9,7 @@ use crate::catalog::{Catalog, TopicEntry, TopicPhase};
 use crate::codec::mirror::{stored_topic_mirror, topic_mirror};
 use crate::codec::values::stored_config;
 use crate::reply::Row;
-use crate::topic_config::TopicConfig;
+use crate::topic_config::{KeySet, TopicConfig, TopicDefaults};
 
 const FAMILY: &str = "topic";
 
@@ -49,14 +49,22 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
         4 => TopicPhase::Deleting,
         _ => return Err(RowError::Impossible { family: FAMILY, what: "it is in a known phase" }),
     };
-    let configs = message.configs.iter().map(|pair| (pair.key.as_str(), pair.value.as_str()));
+    let configs = message.configs.into_iter().map(|pair| (pair.key, pair.value)).collect();
+    let (defaults, config) = if phase == TopicPhase::Deleting {
+        (TopicDefaults::default(), TopicConfig::without_defaults(&configs))
+    } else {
+        let defaults = catalog.defaults_of(id, &message.name);
+        let config = defaults.config(&configs, KeySet::Tiering, message.replication)?;
+        (defaults, config)
+    };
     let malformed = |source| RowError::Value { family: FAMILY, source };
     let entry = TopicEntry {
         id,
-        config: TopicConfig::parse(configs)?,
+        defaults,
+        config,
         name: message.name,
         replication: message.replication,
-        configs: message.configs.into_iter().map(|pair| (pair.key, pair.value)).collect(),
+        configs,
         partition_shards: message.partition_shards.into_iter().map(ShardId).collect(),
         phase,
         version: message.version,

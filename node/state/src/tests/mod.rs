@@ -9,6 +9,7 @@ use waymark_proto::ids::{ShardId, TopicPartition};
 
 pub(crate) mod arbitrary;
 mod arbitrary_audit;
+mod arbitrary_defaults;
 mod arbitrary_mirror;
 mod arbitrary_schemas;
 mod arbitrary_shares;

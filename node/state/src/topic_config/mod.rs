@@ -6,14 +6,21 @@
 //! | `keys` | the keys that have an effect, with their defaults |
 //! | `inert_keys` | Kafka's keys that are only stored |
 //! | `tiering` | the keys of tiered storage, and their checks |
+//! | `defaults` | the values that a cluster has in place of built-in defaults |
+//! | `losses` | which changes delete records |
 
+mod defaults;
 mod inert_keys;
 mod keys;
+mod losses;
 mod tiering;
 mod values;
 
+use std::collections::BTreeMap;
+
 use thiserror::Error;
 
+pub use self::defaults::{DEFAULT_KEYS, TopicDefaults, default_keys};
 use self::inert_keys::INERT_KEYS;
 pub use self::keys::{TOPIC_KEYS, TopicKey, ValueKind};
 pub use self::tiering::TieringConfig;
@@ -108,6 +115,18 @@ pub enum TopicConfigError {
         /// The rejected value.
         value: String,
     },
+    /// The key is unknown, or only a topic can set it.
+    #[error(
+        "the cluster can have no default for {key:?}; the keys are {}",
+        DEFAULT_KEYS.map(|(key, _)| key).join(", ")
+    )]
+    NoDefault {
+        /// The key.
+        key: String,
+    },
+    /// The refused value is the cluster's default.
+    #[error("{0} from the cluster's defaults: give the topic a value of its own")]
+    OfDefault(Box<TopicConfigError>),
 }
 
 /// Bounded because every retention pass checks each group.
@@ -227,7 +246,22 @@ impl TopicConfig {
         keys: KeySet,
         configs: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, TopicConfigError> {
-        let mut config = Self::default();
+        Self::default().with(keys, configs)
+    }
+
+    /// Returns what these keys give alone, or the built-in values if they need a cluster's default.
+    pub(crate) fn without_defaults(own: &BTreeMap<String, String>) -> Self {
+        Self::parse(own.iter().map(|(key, value)| (key.as_str(), value.as_str())))
+            .unwrap_or_default()
+    }
+
+    /// Returns this configuration after these keys have been set.
+    fn with<'a>(
+        self,
+        keys: KeySet,
+        configs: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<Self, TopicConfigError> {
+        let mut config = self;
         for (key, value) in configs {
             config.set(find(key)?, value)?;
             if !keys.has(key, value) {

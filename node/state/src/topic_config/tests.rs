@@ -10,6 +10,11 @@ fn the_table_of_keys_says_the_defaults() {
 }
 
 #[test]
+fn every_key_that_can_have_a_default_is_a_key_of_topics() {
+    assert_eq!(default_keys().count(), DEFAULT_KEYS.len());
+}
+
+#[test]
 fn kafkas_other_keys_need_their_feature_and_change_nothing() {
     for pair in [("flush.ms", "1"), ("compression.type", "lz4"), ("preallocate", "False")] {
         assert_eq!(TopicConfig::parse([pair]), Ok(TopicConfig::default()));

@@ -33,6 +33,10 @@ public class Console {
             var node = new ConfigResource(ConfigResource.Type.BROKER, nodes.iterator().next().idString());
             var settings = admin.describeConfigs(List.of(node)).all().get().get(node);
             check(!settings.entries().isEmpty(), settings);
+            var documenting = new org.apache.kafka.clients.admin.DescribeConfigsOptions().includeDocumentation(true);
+            for (var entry : admin.describeConfigs(List.of(node), documenting).all().get().get(node).entries()) {
+                check(entry.documentation() != null, entry);
+            }
 
             Set<String> topics = admin.listTopics().names().get();
             check(topics.contains(topic), topics);

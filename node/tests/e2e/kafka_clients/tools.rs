@@ -71,6 +71,13 @@ pub(super) fn scripts_work(scripts: &ClientProgram, address: &str) {
     run("ConfigCommand", &format!("{settings} --alter --add-config retention.ms=86400000"), "");
     let settings = run("ConfigCommand", &format!("{settings} --describe"), "");
     assert!(settings.contains("retention.ms=86400000"), "{settings}");
+    let brokers = "--entity-type brokers --entity-default";
+    run("ConfigCommand", &format!("{brokers} --alter --add-config log.retention.bytes=99999"), "");
+    let defaults = run("ConfigCommand", &format!("{brokers} --describe"), "");
+    assert!(defaults.contains("log.retention.bytes=99999"), "{defaults}");
+    let topic = run("TopicCommand", &format!("--describe --topic {TOPIC}"), "");
+    assert!(topic.contains("retention.bytes=99999"), "{topic}");
+    run("ConfigCommand", &format!("{brokers} --alter --delete-config log.retention.bytes"), "");
     let ends = run("GetOffsetShell", &format!("--topic {TOPIC}"), "");
     let ends = ends.lines().filter_map(|line| line.rsplit(':').next()?.parse::<i64>().ok());
     assert_eq!(ends.sum::<i64>(), 3);

@@ -139,6 +139,8 @@ fn of_topics() -> GrpcRows {
         row!("alter topic", "TopicService/AddPartitions", AddPartitionsRequest, topics: vec![larger], validate_only: true),
         row!("describe-configs topic", "TopicService/DescribeConfigs", DescribeConfigsRequest, topics: topics()),
         row!("alter-configs topic", "TopicService/AlterConfigs", AlterConfigsRequest, topics: vec![changes]),
+        row!("", "TopicDefaultsService/DescribeTopicDefaults", DescribeTopicDefaultsRequest),
+        row!("alter-configs cluster", "TopicDefaultsService/AlterTopicDefaults", AlterTopicDefaultsRequest),
         row!("delete topic", "TopicService/DeleteRecords", DeleteRecordsRequest, partitions: vec![cut]),
         row!("delete topic", "TopicService/DeleteTopics", DeleteTopicsRequest, topics: topics(), validate_only: true),
         row!("delete topic", "BundleService/RepairBundle", RepairBundleRequest, topic: named(TOPIC), partition: Some(0)),

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use waymark_node_broker::admin::{
-    ClusterAdmin, Commits, ConfigOperation, EpochEnd, ErasureAdmin, ErasureProgress, FoundOffset,
-    GroupCommit, KeyErasure, NamedTopic, NewConfigs, NewTopic, NodeState, NodeView, OffsetAdmin,
-    OffsetSpec, PartitionLocation, PartitionStatus, Problem, Programs, ReplicaComparison,
-    StateComparison, Topic, TopicAdmin, WantedOffsets,
+    ClusterAdmin, Commits, ConfigOperation, DefaultsEffect, EpochEnd, ErasureAdmin,
+    ErasureProgress, FoundOffset, GroupCommit, KeyErasure, NamedTopic, NewConfigs, NewTopic,
+    NodeState, NodeView, OffsetAdmin, OffsetSpec, PartitionLocation, PartitionStatus, Problem,
+    Programs, ReplicaComparison, StateComparison, Topic, TopicAdmin, WantedOffsets,
 };
 use waymark_node_broker::groups::coordinator::Actor;
 use waymark_node_broker::logs::Isolation;
@@ -18,6 +18,7 @@ use waymark_node_broker::logs::RecordLogs as _;
 use waymark_node_broker::other_nodes::{NodeCall, OtherNodes};
 use waymark_node_state::Features;
 use waymark_node_state::command::CommitOffsets;
+use waymark_node_state::topic_config::TopicDefaults;
 use waymark_node_storage::disk::Space;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
@@ -87,6 +88,18 @@ impl TopicAdmin for Fake {
     }
 
     async fn alter_configs(&self, _: NewConfigs, _: ConfigOperation) -> Result<Topic, Failure> {
+        not_here()
+    }
+
+    fn topic_defaults(&self) -> Result<TopicDefaults, Failure> {
+        Ok(TopicDefaults::default())
+    }
+
+    async fn alter_topic_defaults(
+        &self,
+        _: Vec<(String, Option<String>)>,
+        _: ConfigOperation,
+    ) -> Result<DefaultsEffect, Failure> {
         not_here()
     }
 }

@@ -344,6 +344,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("old-leaders-ack-settles", "G12", Profile::AppCases, Says("ack id settles"), 1),
     mutant("stop-skips-the-drain", "G5", Profile::AppCases, Says("stop repeats records"), 1),
     mutant("partial-publish-succeeds", "G1", Profile::AppCases, Says("record is lost"), 1),
+    mutant("defaults-stay-in-catalog", "G7", Profile::TopicDefaults, Says("have the limit"), 1),
     mutant("cold-page-skipped", "G10", Profile::Tiering, Breaks("G10"), 460_023),
 ];
 

@@ -36,6 +36,7 @@ mod storm_workloads;
 mod tenant_limits;
 mod tiering;
 pub(crate) mod topic_churn;
+mod topic_defaults;
 mod transactions;
 mod wrong_clock;
 

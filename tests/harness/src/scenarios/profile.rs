@@ -93,6 +93,7 @@ profiles! {
     Revocation = super::revocation::SCENARIO,
     OldPassword = super::old_password::SCENARIO,
     TenantLimits = super::tenant_limits::SCENARIO,
+    TopicDefaults = super::topic_defaults::SCENARIO,
     Audit = super::audit::SCENARIO,
     Grow = super::elastic::growing::SCENARIO,
     Shrink = super::elastic::shrinking::SCENARIO,

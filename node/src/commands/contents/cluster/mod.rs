@@ -40,13 +40,18 @@ pub(super) struct ClusterView {
     pub(super) gaps: BTreeMap<FileSection, String>,
     /// The version of each topic's settings.
     pub(super) topic_versions: BTreeMap<String, i64>,
-    /// The value of each setting in a topic that does not set it.
-    pub(super) topic_defaults: EntryValues,
     pub(super) mirrors: BTreeSet<String>,
     /// The partitions under each prefix with a limit.
     pub(super) used_partitions: BTreeMap<String, i64>,
     /// Whether the ACLs outside the prefix are known too.
     pub(super) has_all_acls: bool,
+}
+
+impl ClusterView {
+    pub(super) fn topic_defaults(&self) -> &EntryValues {
+        const NONE: &EntryValues = &EntryValues::new();
+        self.contents.entries.get(&EntryName::TopicDefaults).unwrap_or(NONE)
+    }
 }
 
 /// Reads what lies within the prefix of `wanted`, and all that `wanted` refers to.
@@ -59,6 +64,7 @@ pub(super) async fn read(
     // In this order: denials tell whether topics are hidden, and that whether limits are.
     Box::pin(reader.read_acls()).await?;
     Box::pin(reader.read_topics()).await?;
+    Box::pin(reader.read_topic_defaults()).await?;
     Box::pin(reader.read_groups()).await?;
     Box::pin(reader.read_subjects()).await?;
     if wanted.prefix.is_empty() {
@@ -85,7 +91,7 @@ fn if_supported<T>(outcome: waymark_client::Result<T>) -> Result<Option<T>, Fail
 }
 
 /// Returns the settings that a topic or a group has of its own.
-fn own_settings(settings: &[TopicSetting]) -> EntryValues {
+pub(super) fn own_settings(settings: &[TopicSetting]) -> EntryValues {
     let own = settings.iter().filter(|setting| setting.is_set && !setting.read_only);
     own.filter_map(|setting| Some((setting.key.clone(), setting.value.as_ref()?.trim().to_owned())))
         .collect()
@@ -153,8 +159,14 @@ impl ClusterReader<'_> {
         values.insert(REPLICATION.to_owned(), topic.replication.to_string());
         self.view.contents.entries.insert(EntryName::Topic(topic.name.clone()), values);
         self.view.topic_versions.insert(topic.name.clone(), found.version);
-        for setting in found.settings.iter().filter(|setting| !setting.read_only) {
-            self.view.topic_defaults.insert(setting.key.clone(), setting.default.clone());
+    }
+
+    async fn read_topic_defaults(&mut self) -> Result<(), Failure> {
+        let settings = if_supported(self.admin.topic_defaults().await)?;
+        let values = own_settings(&settings.unwrap_or_default());
+        if !values.is_empty() {
+            self.view.contents.entries.insert(EntryName::TopicDefaults, values);
         }
+        Ok(())
     }
 }

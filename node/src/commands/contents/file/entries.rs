@@ -5,11 +5,12 @@ use waymark_node::broker::access::check_quota;
 use waymark_node::broker::limits::group_id;
 use waymark_node::broker::share::GROUP_KEYS;
 use waymark_node::state::access::{AUDIT_TOPIC, MAX_OWNED_ACLS, QuotaEntity, SharedResource, Team};
-use waymark_node::state::topic_config::{TopicConfig, all_keys};
+use waymark_node::state::topic_config::{DEFAULT_KEYS, TopicConfig, all_keys};
 use waymark_proto::names::check_topic_name;
 
 use super::super::model::{
-    ENFORCED, EntryName, EntryValues, PARTITIONS, RATES, REPLICATION, STORED_BYTES, parse_prefix,
+    ENFORCED, EntryName, EntryValues, PARTITIONS, RATES, REPLICATION, STORED_BYTES, as_defaults,
+    parse_prefix,
 };
 use super::ContentsReader;
 use super::fields::{FieldResult, TomlField};
@@ -69,6 +70,12 @@ fn prefix_of(field: &TomlField<'_>) -> FieldResult<String> {
 }
 
 impl ContentsReader {
+    pub(super) fn read_topic_defaults(&mut self, table: &TomlField<'_>) -> FieldResult<()> {
+        let values = values(table, &DEFAULT_KEYS.map(|(key, _)| key), topic_value)?;
+        as_defaults(&values).map_err(|why| table.wrong(why))?;
+        self.add(table, EntryName::TopicDefaults, values)
+    }
+
     pub(super) fn read_topic(&mut self, topic: &TomlField<'_>) -> FieldResult<()> {
         check_topic_name(&topic.key).map_err(|why| topic.wrong(why))?;
         if topic.key == AUDIT_TOPIC {

@@ -123,6 +123,7 @@ impl ContentsReader {
     fn read_section(&mut self, section: FileSection, field: &TomlField<'_>) -> FieldResult<()> {
         type ReadEntry = fn(&mut ContentsReader, &TomlField<'_>) -> FieldResult<()>;
         let (entries, read): (_, ReadEntry) = match section {
+            FileSection::TopicDefaults => return self.read_topic_defaults(field),
             FileSection::Topics => (field.fields()?, Self::read_topic),
             FileSection::Groups => (field.fields()?, Self::read_group),
             FileSection::Registry => return self.read_registry(field),

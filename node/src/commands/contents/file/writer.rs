@@ -69,7 +69,7 @@ fn header(entry: &EntryName) -> Vec<String> {
         | EntryName::Group(name)
         | EntryName::Subject(name)
         | EntryName::Limit(name) => format!("[{section}.{}]", key(name)),
-        EntryName::Registry => format!("[{section}]"),
+        EntryName::TopicDefaults | EntryName::Registry => format!("[{section}]"),
         EntryName::Allowances(Team::Prefix(name)) => format!("[{section}.prefixes.{}]", key(name)),
         EntryName::Allowances(Team::User(name)) => {
             format!("[{section}.users.{}]", key(&user(name)))

@@ -15,7 +15,7 @@ mod subjects;
 mod tests;
 mod topics;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_node::broker::share::DEAD_LETTER_TOPIC;
 use waymark_node::state::access::Team;
@@ -40,14 +40,18 @@ pub(super) struct ChangePlan {
 /// Compares a file with a cluster, within the prefix of that file.
 pub(super) fn plan(wanted: &ClusterContents, view: &ClusterView, prunes: bool) -> ChangePlan {
     let present = view.contents.within(&wanted.prefix);
-    let mut planner = Planner { wanted, present, view, prunes, plan: ChangePlan::default() };
+    let early_topics = BTreeMap::new();
+    let mut planner =
+        Planner { wanted, present, view, prunes, early_topics, plan: ChangePlan::default() };
     for (name, values) in &wanted.entries {
         match name {
+            EntryName::TopicDefaults => {}
             EntryName::Topic(topic) => planner.plan_topic(topic, values),
             EntryName::Registry | EntryName::Subject(_) => planner.plan_settings(name, values),
             _ => planner.plan_values(name, values),
         }
     }
+    planner.plan_topic_defaults();
     planner.plan_unlisted();
     planner.check_partition_limits();
     planner.plan_versions();
@@ -62,6 +66,8 @@ struct Planner<'a> {
     present: ClusterContents,
     view: &'a ClusterView,
     prunes: bool,
+    /// The new values of the topics that change before the defaults do.
+    early_topics: BTreeMap<EntryName, EntryValues>,
     plan: ChangePlan,
 }
 
@@ -109,7 +115,9 @@ impl Planner<'_> {
     ) {
         let effect = match self.present.entries.contains_key(name) {
             true if !self.wanted.entries.contains_key(name) => StepEffect::Remove,
-            false if !matches!(name, EntryName::Registry) => StepEffect::Add,
+            false if !matches!(name, EntryName::Registry | EntryName::TopicDefaults) => {
+                StepEffect::Add
+            }
             _ => StepEffect::Alter,
         };
         if !changes.is_empty() || effect == StepEffect::Add && name.section() == FileSection::Topics

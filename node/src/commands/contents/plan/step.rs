@@ -23,6 +23,10 @@ pub(super) enum StepOrder {
     PrunedQuotas,
     /// As late as the caller surely has its rights, because it cannot be undone.
     Losses,
+    /// They may delete records too.
+    Defaults,
+    /// The changes of topics that need the new defaults, or delete records under the old ones.
+    AfterDefaults,
     /// From here on, a failure between two steps must allow nothing that a denial should prevent.
     Denials,
     GivenRoles,
@@ -94,6 +98,11 @@ impl PlannedStep {
             PlannedChange::Role { .. } => FileSection::Roles,
             PlannedChange::Acls(_) => FileSection::Acls,
         }
+    }
+
+    /// Returns whether an earlier step may have raised the version of this step's topic.
+    pub(in super::super) fn follows_defaults(&self) -> bool {
+        self.order == StepOrder::AfterDefaults
     }
 
     /// Returns whether this step changes a role, and the other adds an ACL for that role.

@@ -55,6 +55,36 @@ fn an_omitted_setting_is_unset_but_omitted_partitions_and_allowances_stay() {
 }
 
 #[test]
+fn a_retention_moves_between_a_topic_and_the_defaults_without_a_loss() {
+    let own = "[topic-defaults]\n[topics.a]\nretention.ms = \"30d\"";
+    let shared = "[topic-defaults]\nretention.ms = \"30d\"\n[topics.a]";
+    for (present, wanted, order) in [
+        (own, shared, ["the topic defaults", "topic \"a\""]),
+        (shared, own, ["topic \"a\"", "the topic defaults"]),
+    ] {
+        let plan = planned(present, wanted);
+        assert_eq!(titles(&plan), order);
+        assert!(plan.steps.iter().all(|step| step.losses.is_empty()), "{plan:?}");
+    }
+}
+
+#[test]
+fn a_shorter_default_names_the_topics_that_follow_it_even_if_the_file_lacks_them() {
+    let present = "[topics.a]\n[topics.b]\nretention.ms = 9";
+    let plan = planned(present, "[topic-defaults]\nretention.ms = 5\n[topics.new]");
+    assert_eq!(titles(&plan), ["topic \"new\"", "the topic defaults"]);
+    assert_eq!(plan.steps[1].losses, ["in topic \"a\", retention keeps them for a shorter time"]);
+}
+
+#[test]
+fn an_unset_value_is_judged_by_the_default_of_the_cluster() {
+    let present = "[topic-defaults]\nretention.ms = 5\n[topics.a]\nretention.ms = 9";
+    let plan = planned(present, "[topics.a]");
+    assert_eq!(plan.steps[0].losses, ["retention keeps them for a shorter time"]);
+    assert_eq!(plan.kept, [(FileSection::TopicDefaults, "the topic defaults".to_owned())]);
+}
+
+#[test]
 fn a_topic_cannot_shrink_or_change_its_replicas() {
     for (wanted, cure) in [
         ("partitions = 2", "write partitions = 3"),

@@ -1,42 +1,43 @@
-//! Plans topics: refuses what one cannot become, and finds the changes that delete records.
+//! Plans topics and their defaults: refuses what a topic cannot become, and finds the changes that
+//! delete records.
 
-use waymark_node::state::topic_config::{TopicConfig, TopicConfigError, all_keys};
+use std::collections::BTreeMap;
 
-use super::super::model::{EntryName, EntryValues, PARTITIONS, REPLICATION, topic_settings};
+use waymark_node::state::topic_config::{KeySet, TopicConfig, TopicConfigError};
+
+use super::super::model::{
+    EntryName, EntryValues, FileSection, PARTITIONS, REPLICATION, as_defaults, topic_settings,
+};
 use super::step::StepOrder;
 use super::{Planner, ValueChange, differences, number};
 
-/// Returns whether a bound lets less stay than before. `None` is no bound.
-fn is_tighter(before: Option<i64>, after: Option<i64>) -> bool {
-    after.is_some_and(|after| before.is_none_or(|before| after < before))
+/// Returns the configuration of a topic with these values under these defaults.
+fn config(defaults: &EntryValues, values: &EntryValues) -> Result<TopicConfig, TopicConfigError> {
+    let own = topic_settings(values).map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let replication = values.get(REPLICATION).and_then(|count| count.parse().ok());
+    let replication = replication.unwrap_or(u32::MAX);
+    as_defaults(defaults)?.checked_config(&own.collect(), KeySet::Tiering, replication)
 }
 
-/// Says how a change of settings deletes records that would have stayed.
-fn losses(before: &TopicConfig, after: &TopicConfig) -> Vec<String> {
-    let (old, new) = (before.settings(0), after.settings(0));
-    let is_released = old.hold_groups.iter().any(|group| !new.hold_groups.contains(group));
-    let holds_less =
-        !old.hold_groups.is_empty() && is_tighter(old.hold_max_bytes, new.hold_max_bytes);
-    let deletes_anything =
-        new.retention_ms.is_some() || new.retention_bytes.is_some() || new.compaction.is_some();
-    let compacts_sooner = old.compaction.zip(new.compaction).is_some_and(|(old, new)| {
-        new.min_lag_ms < old.min_lag_ms || new.delete_retention_ms < old.delete_retention_ms
-    });
-    let causes = [
-        (is_tighter(old.retention_ms, new.retention_ms), "retention keeps them for a shorter time"),
-        (is_tighter(old.retention_bytes, new.retention_bytes), "retention keeps fewer bytes"),
-        (
-            after.is_compacted && !before.is_compacted,
-            "compaction keeps only the newest of each key",
-        ),
-        (compacts_sooner, "compaction removes old values or tombstones sooner"),
-        (deletes_anything && (is_released || holds_less), "fewer are held for groups"),
-        (before.tiering.is_enabled && !after.tiering.is_enabled, "those in the bucket go"),
-    ];
-    causes.into_iter().filter(|(applies, _)| *applies).map(|(_, why)| why.to_owned()).collect()
+/// Checks a change between two configurations, and returns the losses that it causes.
+fn judge(
+    before: Result<TopicConfig, TopicConfigError>,
+    after: Result<TopicConfig, TopicConfigError>,
+) -> Result<Vec<String>, TopicConfigError> {
+    let (before, after) = (before?, after?);
+    after.check_change_from(&before)?;
+    Ok(after.losses_since(&before).into_iter().map(str::to_owned).collect())
 }
 
 impl Planner<'_> {
+    /// Returns the file's defaults, if they differ from the cluster's.
+    fn new_defaults(&self) -> Option<&EntryValues> {
+        let wanted = self.wanted.entries.get(&EntryName::TopicDefaults);
+        wanted.filter(|wanted| *wanted != self.view.topic_defaults())
+    }
+
+    /// Plans a topic. A change that loses no record comes before new defaults, and any other after
+    /// them. So a value can move between a topic and the defaults without a gap.
     pub(super) fn plan_topic(&mut self, topic: &str, values: &EntryValues) {
         let name = EntryName::Topic(topic.to_owned());
         let before = self.present.entries.get(&name);
@@ -45,41 +46,69 @@ impl Planner<'_> {
         changes.retain(|ValueChange { key, to, .. }| {
             to.is_some() || ![PARTITIONS, REPLICATION].contains(&key.as_str())
         });
+        let mut after = values.clone();
+        let replicas = before.and_then(|before| before.get(REPLICATION));
+        after.extend(replicas.map(|count| (REPLICATION.to_owned(), count.clone())));
         let judged = match before {
-            None => Ok(Vec::new()),
             Some(_) if changes.is_empty() => return,
             Some(_) if self.view.mirrors.contains(topic) => Err(
                 "it is a mirror, and differs from the file: promote it, or remove it from the file"
                     .to_owned(),
             ),
-            Some(before) => check_shape(before, values)
-                .and_then(|()| self.judge_settings(before, values).map_err(|why| why.to_string())),
+            _ => before
+                .map_or(Ok(()), |before| check_shape(before, values))
+                .and_then(|()| self.turn_of(before, &after).map_err(|why| why.to_string())),
         };
         match judged {
-            Ok(losses) if losses.is_empty() => self.push(StepOrder::Topics, &name, changes, losses),
-            Ok(losses) => self.push(StepOrder::Losses, &name, changes, losses),
+            Ok((order, losses)) => {
+                if order == StepOrder::Topics {
+                    self.early_topics.insert(name.clone(), after);
+                }
+                self.push(order, &name, changes, losses);
+            }
             Err(why) => self.refuse(&name, why),
         }
     }
 
-    /// Checks the new settings of a topic, and returns the losses that they cause.
-    fn judge_settings(
+    /// Returns when a topic gets its new settings, and the losses that these cause then.
+    fn turn_of(
         &self,
-        before: &EntryValues,
+        before: Option<&EntryValues>,
         after: &EntryValues,
-    ) -> Result<Vec<String>, TopicConfigError> {
-        let (old, new) = (self.config(before)?, self.config(after)?);
-        let replication = before.get(REPLICATION).and_then(|count| count.parse().ok());
-        new.check_replication(replication.unwrap_or(u32::MAX))?;
-        new.check_change_from(&old)?;
-        Ok(losses(&old, &new))
+    ) -> Result<(StepOrder, Vec<String>), TopicConfigError> {
+        let under =
+            |defaults| judge(config(defaults, before.unwrap_or(after)), config(defaults, after));
+        match (under(self.view.topic_defaults()), self.new_defaults()) {
+            (Ok(losses), _) if losses.is_empty() => Ok((StepOrder::Topics, losses)),
+            (judged, None) => Ok((StepOrder::Losses, judged?)),
+            (_, Some(defaults)) => Ok((StepOrder::AfterDefaults, under(defaults)?)),
+        }
     }
 
-    fn config(&self, values: &EntryValues) -> Result<TopicConfig, TopicConfigError> {
-        let defaults = topic_settings(&self.view.topic_defaults).filter(|(key, value)| {
-            all_keys().any(|known| known.name == *key && known.default != *value)
-        });
-        TopicConfig::parse(defaults.chain(topic_settings(values)))
+    /// Plans the defaults, for the topics as they are when those have their turn.
+    pub(super) fn plan_topic_defaults(&mut self) {
+        let name = EntryName::TopicDefaults;
+        let Some(new) = self.new_defaults() else { return };
+        let old = self.view.topic_defaults();
+        let mut topics = BTreeMap::from_iter(self.present.entries.iter());
+        topics.retain(|name, _| matches!(name, EntryName::Topic(_)));
+        topics.extend(&self.early_topics);
+        let (mut losses, mut problems) = (Vec::new(), Vec::new());
+        for (topic, values) in topics {
+            match judge(config(old, values), config(new, values)) {
+                Ok(_) if !self.present.entries.contains_key(topic) => {}
+                Ok(causes) => losses.extend(causes.iter().map(|why| format!("in {topic}, {why}"))),
+                Err(why) => problems.push(format!("they do not fit {topic}: {why}")),
+            }
+        }
+        if self.view.gaps.contains_key(&FileSection::Topics) {
+            let unknown = EntryValues::new();
+            let causes = judge(config(old, &unknown), config(new, &unknown)).unwrap_or_default();
+            losses.extend(causes.iter().map(|why| format!("in topics that you cannot see, {why}")));
+        }
+        let changes = differences(Some(old), new);
+        problems.into_iter().for_each(|why| self.refuse(&name, why));
+        self.push(StepOrder::Defaults, &name, changes, losses);
     }
 
     /// The cluster checks each new topic against a limit, but not all of them together.

@@ -59,37 +59,68 @@ fn run(
     sim: &mut SimRun,
     disturb: fn(&mut SimRun) -> Result<(), Broken>,
 ) -> Result<AppLedger, Broken> {
-    create_topic(sim, ORDERS, 3)?;
-    create_topic(sim, INVOICES, 2)?;
-    create_queue(sim, WORKERS)?;
-    let publishers = ROLES.iter().filter(|role| matches!(role, Role::Publisher)).count();
-    let ledger = Arc::new(Mutex::new(AppLedger { publishers, ..AppLedger::default() }));
-    for (number, role) in (1..).zip(ROLES) {
-        let random = SmallRng::seed_from_u64(sim.hosts.draw(0, u64::MAX));
-        let program =
-            AppProgram { caller: caller(sim), ledger: Arc::clone(&ledger), random, number };
-        sim.hosts.client(program.run(role));
-    }
+    let workload = AppWorkload::start(sim, &ROLES)?;
     sim.pause(1_000..2_000)?;
     add_partitions(sim, ORDERS, 5)?;
     disturb(sim)?;
-    ledger.lock().stops_publishing = true;
-    let has_ended = |ledger: &AppLedger| ledger.refusal.is_some() || ledger.unfinished().is_none();
-    sim.hosts.run_until(SETTLE, || has_ended(&ledger.lock()))?;
-    let ended = std::mem::replace(
-        &mut *ledger.lock(),
-        AppLedger { is_over: true, publishers, ..AppLedger::default() },
-    );
-    if let Some(why) = ended.refusal.clone().or_else(|| ended.unfinished()) {
-        return Err(Broken(why));
+    workload.verdict(sim)
+}
+
+/// Running programs, and what they were told.
+pub(in crate::scenarios) struct AppWorkload(Arc<Mutex<AppLedger>>);
+
+impl AppWorkload {
+    /// Starts one program of each kind, which is what a storm has time for.
+    pub(in crate::scenarios) fn start_few(sim: &mut SimRun) -> Result<Self, Broken> {
+        use Role::{Invoicer, Publisher, Subscriber, Taker, Worker};
+        Self::start(sim, &[Publisher, Subscriber, Invoicer, Worker, Taker])
     }
-    let mut reader = caller(sim);
-    let reading =
-        async move { Ok((reader.read_all(ORDERS).await?, reader.read_all(INVOICES).await?)) };
-    let read: Result<_, tonic::Status> = sim.complete("the orders cannot be read", reading)?;
-    let (orders, invoices) = read.map_err(|status| Broken(status.to_string()))?;
-    ended.check_stored(&orders, &invoices).map_err(Broken)?;
-    Ok(ended)
+
+    fn start(sim: &mut SimRun, roles: &[Role]) -> Result<Self, Broken> {
+        create_topic(sim, ORDERS, 3)?;
+        create_topic(sim, INVOICES, 2)?;
+        create_queue(sim, WORKERS)?;
+        let publishers = roles.iter().filter(|role| matches!(role, Role::Publisher)).count();
+        let ledger = Arc::new(Mutex::new(AppLedger { publishers, ..AppLedger::default() }));
+        for (number, role) in (1..).zip(roles) {
+            let random = SmallRng::seed_from_u64(sim.hosts.draw(0, u64::MAX));
+            let program =
+                AppProgram { caller: caller(sim), ledger: Arc::clone(&ledger), random, number };
+            sim.hosts.client(program.run(*role));
+        }
+        Ok(Self(ledger))
+    }
+
+    pub(in crate::scenarios) fn stop_publishing(&self) {
+        self.0.lock().stops_publishing = true;
+    }
+
+    pub(in crate::scenarios) fn settle(self, sim: &mut SimRun) -> Result<(), Broken> {
+        self.verdict(sim).map(drop)
+    }
+
+    /// Lets the programs finish every order, and compares the topics with what they were told.
+    fn verdict(self, sim: &mut SimRun) -> Result<AppLedger, Broken> {
+        self.stop_publishing();
+        let Self(ledger) = self;
+        let has_ended =
+            |ledger: &AppLedger| ledger.refusal.is_some() || ledger.unfinished().is_none();
+        sim.hosts.run_until(SETTLE, || has_ended(&ledger.lock()))?;
+        let publishers = ledger.lock().publishers;
+        let over =
+            AppLedger { is_over: true, stops_publishing: true, publishers, ..AppLedger::default() };
+        let ended = std::mem::replace(&mut *ledger.lock(), over);
+        if let Some(why) = ended.refusal.clone().or_else(|| ended.unfinished()) {
+            return Err(Broken(why));
+        }
+        let mut reader = caller(sim);
+        let reading =
+            async move { Ok((reader.read_all(ORDERS).await?, reader.read_all(INVOICES).await?)) };
+        let read: Result<_, tonic::Status> = sim.complete("the orders cannot be read", reading)?;
+        let (orders, invoices) = read.map_err(|status| Broken(status.to_string()))?;
+        ended.check_stored(&orders, &invoices).map_err(Broken)?;
+        Ok(ended)
+    }
 }
 
 fn restart_each_node(sim: &mut SimRun) -> Result<(), Broken> {
@@ -108,7 +139,10 @@ pub(super) fn caller(sim: &mut SimRun) -> AppCaller {
 }
 
 /// Makes an operator's call while no fault lasts.
-pub(super) fn administer(sim: &mut SimRun, request: impl Message + 'static) -> Result<(), Broken> {
+pub(in crate::scenarios) fn administer(
+    sim: &mut SimRun,
+    request: impl Message + 'static,
+) -> Result<(), Broken> {
     let mut operator = FieldCaller::new(caller(sim).0, Counters::default(), 0);
     let sending = async move {
         loop {
@@ -122,11 +156,15 @@ pub(super) fn administer(sim: &mut SimRun, request: impl Message + 'static) -> R
     sim.complete("an operator's call gets no answer", sending)?
 }
 
-pub(super) fn named(topic: &str) -> Option<v1::TopicRef> {
+pub(in crate::scenarios) fn named(topic: &str) -> Option<v1::TopicRef> {
     Some(v1::TopicRef { name: topic.to_owned(), ..Default::default() })
 }
 
-pub(super) fn create_topic(sim: &mut SimRun, name: &str, partitions: i32) -> Result<(), Broken> {
+pub(in crate::scenarios) fn create_topic(
+    sim: &mut SimRun,
+    name: &str,
+    partitions: i32,
+) -> Result<(), Broken> {
     let topic_id = [(); 2].map(|()| sim.hosts.draw(1, u64::MAX).to_be_bytes()).concat().into();
     let topic = v1::NewTopic {
         name: name.to_owned(),

@@ -6,7 +6,7 @@
 //! | `callers` | the calls and streams, with their retries |
 //! | `ledger` | what the programs were told, and its checks |
 //! | `programs` | publishers, subscribers, invoicers and workers |
-//! | `load` | all of them during planned restarts, and during faults |
+//! | `load` | all of them during planned restarts, during faults, and in storms |
 //! | `cases` | single rules, step by step |
 
 mod callers;

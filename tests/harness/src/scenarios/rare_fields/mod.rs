@@ -101,6 +101,7 @@ async fn rounds(mut caller: FieldCaller, progress: Arc<Mutex<RoundProgress>>) {
 async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     let topic = topics::create(caller, name).await?;
     topics::alter(caller, &topic).await?;
+    topics::validate_defaults(caller).await?;
     records::append_and_read(caller, &topic).await?;
     records::produce_and_fetch(caller, &topic).await?;
     groups::commit(caller, &topic).await?;

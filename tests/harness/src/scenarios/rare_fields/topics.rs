@@ -46,6 +46,19 @@ pub(super) async fn alter(caller: &mut FieldCaller, topic: &TopicRef) -> Checked
     same(&version_and_value(caller, topic).await?.1, &vec![value], "a setting did not change")
 }
 
+/// Checks that a validation changes no default.
+pub(super) async fn validate_defaults(caller: &mut FieldCaller) -> Checked {
+    let changes = vec![v1!(ConfigChange { key: KEY, op: v1::ConfigOp::Set, value: "100000" })];
+    let timeout_ms = caller.timeout_ms();
+    caller
+        .send(&v1::AlterTopicDefaultsRequest { changes, validate_only: true, timeout_ms })
+        .await?;
+    let found: v1::DescribeTopicDefaultsResponse =
+        caller.ask(&v1::DescribeTopicDefaultsRequest {}).await?;
+    let is_set = found.entries.iter().any(|entry| entry.source() == v1::ConfigSource::Topic);
+    same(&is_set, &false, "a default changed unasked")
+}
+
 async fn version_and_value(
     caller: &mut FieldCaller,
     topic: &TopicRef,

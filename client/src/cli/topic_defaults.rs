@@ -1,0 +1,103 @@
+//! `topic defaults`: shows and changes the settings of topics that have no value of their own.
+
+use clap::{ArgGroup, Args};
+use serde::Serialize;
+
+use super::Context;
+use super::exit::{EXIT_CODES, Exit, Failure};
+use super::output::{rendered, table};
+use super::topic_setting::{self, warn_of_message_limit};
+use crate::admin::{Admin, ConfigChange, DefaultsChanged, TopicSetting};
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = EXIT_CODES, group(ArgGroup::new("changes").multiple(true)))]
+pub struct DefaultsArguments {
+    /// Give a setting a default; a time or a size may have a unit, as in retention.ms=30d
+    #[arg(short, long, value_name = "KEY=VALUE", value_parser = topic_setting::parse)]
+    #[arg(group = "changes")]
+    set: Vec<(String, String)>,
+    /// Return a default to its built-in value
+    #[arg(long, value_name = "KEY", group = "changes")]
+    unset: Vec<String>,
+    /// List the topics that would lose records, and change nothing
+    #[arg(long, requires = "changes")]
+    dry_run: bool,
+    /// Confirm a change by which topics lose records
+    #[arg(long, requires = "changes", conflicts_with = "dry_run")]
+    accept_loss: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownDefaults {
+    defaults: Vec<TopicSetting>,
+}
+
+#[derive(Debug, Serialize)]
+struct DefaultsOutcome {
+    /// Whether the change was made.
+    changed: bool,
+    #[serde(flatten)]
+    effect: DefaultsChanged,
+}
+
+pub(super) async fn defaults(
+    admin: &Admin,
+    arguments: DefaultsArguments,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    let DefaultsArguments { set, unset, dry_run, accept_loss } = arguments;
+    if let Some((key, _)) = set.iter().find(|(key, _)| unset.contains(key)) {
+        return Err(Failure::unusable(format!("{key} is both set and unset: remove one")));
+    }
+    let sets = set.iter().cloned().map(|(key, value)| ConfigChange::Set(key, value));
+    let changes = Vec::from_iter(sets.chain(unset.into_iter().map(ConfigChange::Delete)));
+    if changes.is_empty() {
+        let shown = ShownDefaults { defaults: admin.topic_defaults().await? };
+        context.out.either(&shown, defaults_text)?;
+        return Ok(Exit::Done);
+    }
+    let effect = admin.alter_topic_defaults(changes.clone(), true).await?;
+    let is_unconfirmed = effect.losing_topics > 0 && !accept_loss && !dry_run;
+    let outcome = match dry_run || is_unconfirmed {
+        true => DefaultsOutcome { changed: false, effect },
+        // A call that is repeated after a lost answer finds nothing left to change.
+        false => admin
+            .alter_topic_defaults(changes, false)
+            .await
+            .map(|_| DefaultsOutcome { changed: true, effect })?,
+    };
+    context.out.either(&outcome, outcome_text)?;
+    set.iter().for_each(|(key, value)| warn_of_message_limit(key, value));
+    let advice = "nothing was changed: give those topics values of their own, or confirm the loss \
+                  with --accept-loss";
+    context.finished(is_unconfirmed.then(|| Failure::new(Exit::Refused, advice)))
+}
+
+fn defaults_text(shown: &ShownDefaults) -> String {
+    let mut lines = table(["setting", "default", "source", "legal"]);
+    for setting in &shown.defaults {
+        let source = if setting.is_set { "cluster" } else { "built in" };
+        let legal = format!("{} {}", setting.legal, setting.unit);
+        let value = setting.value.as_deref().unwrap_or_default();
+        lines.add_row([&setting.key, value, source, legal.trim()]);
+    }
+    rendered(&lines)
+}
+
+fn outcome_text(DefaultsOutcome { changed, effect }: &DefaultsOutcome) -> String {
+    let topics = |count: i32| format!("{count} topic{}", if count == 1 { "" } else { "s" });
+    let mut lines = Vec::new();
+    if effect.losing_topics > 0 {
+        let verb = if *changed { "will" } else { "would" };
+        lines.push(format!("{} {verb} lose records:", topics(effect.losing_topics)));
+        let each = effect.losses.iter();
+        lines.extend(each.map(|loss| format!("  {}: {}", loss.topic, loss.causes.join("; "))));
+        let unnamed = effect.losing_topics - i32::try_from(effect.losses.len()).unwrap_or(i32::MAX);
+        lines.extend((unnamed > 0).then(|| format!("  and {unnamed} more")));
+    }
+    lines.push(match changed {
+        true => format!("changed the defaults, and with them {}", topics(effect.changed_topics)),
+        false => format!("the new defaults would change {}", topics(effect.changed_topics)),
+    });
+    lines.join("\n")
+}

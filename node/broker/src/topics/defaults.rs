@@ -1,0 +1,70 @@
+//! Changes the cluster's defaults for topics, and says which topics lose records by that.
+
+use waymark_node_state::catalog::{Catalog, TopicPhase};
+
+use waymark_node_state::{CatalogCommand, Feature, InactiveFeature};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicId;
+
+use crate::Broker;
+use crate::admin::{ConfigOperation, DefaultsEffect};
+use crate::refusal::{failure, refused};
+
+type DefaultsOps = Vec<(String, Option<String>)>;
+
+pub(super) async fn alter(
+    broker: &Broker,
+    ops: DefaultsOps,
+    change: ConfigOperation,
+) -> Result<DefaultsEffect, Failure> {
+    let core = &broker.core;
+    core.catalog_barrier(change.deadline).await?;
+    if !core.is_active(Feature::TopicDefaults) {
+        let why = InactiveFeature(Feature::TopicDefaults).to_string();
+        return Err(failure(FailureCode::InvalidConfig, why));
+    }
+    let effect = core.catalog(|catalog| effect(catalog, &ops))??;
+    if change.validate_only {
+        return Ok(effect);
+    }
+    let command = broker.audited(CatalogCommand::AlterTopicDefaults { ops });
+    core.change_catalog(command, FailureCode::InvalidConfig, change.deadline).await?;
+    // A repeated call also waits for the topics that an earlier one has left unfinished.
+    let mut waiting = core.catalog(altering_topics)?;
+    let are_ready = |catalog: &Catalog| {
+        while waiting.pop_if(|topic| !is_altering(catalog, *topic)).is_some() {}
+        waiting.is_empty().then_some(())
+    };
+    if core.catalog_shows(are_ready, change.deadline).await?.is_none() {
+        let unready = "the defaults are changed, but not every partition has taken them yet";
+        return Err(failure(FailureCode::OutcomeUnknown, unready));
+    }
+    core.announce_catalog(change.deadline).await;
+    Ok(effect)
+}
+
+fn effect(catalog: &Catalog, ops: &DefaultsOps) -> Result<DefaultsEffect, Failure> {
+    let plan = catalog.plan_topic_defaults(ops).map_err(|refusal| {
+        let mut failure = refused(&refusal);
+        failure.code = FailureCode::InvalidConfig;
+        failure
+    })?;
+    let mut effect = DefaultsEffect { changed_topics: plan.changed.len(), ..Default::default() };
+    for (topic, config) in plan.changed {
+        let causes = config.losses_since(&topic.config);
+        if !causes.is_empty() {
+            effect.losing_topics += 1;
+            effect.losses.insert(topic.name.clone(), causes);
+        }
+    }
+    Ok(effect)
+}
+
+fn is_altering(catalog: &Catalog, topic: TopicId) -> bool {
+    catalog.topic(topic).is_some_and(|topic| topic.phase == TopicPhase::Altering)
+}
+
+fn altering_topics(catalog: &Catalog) -> Vec<TopicId> {
+    let altering = catalog.topics().filter(|topic| topic.phase == TopicPhase::Altering);
+    altering.map(|topic| topic.id).collect()
+}
