@@ -4,6 +4,7 @@
 //!
 //! The result is one line of JSON, whatever `--output` says. Latencies are in ms.
 
+mod apps;
 mod commit;
 mod disk;
 mod end_to_end;
@@ -65,6 +66,8 @@ pub enum BenchCommand {
     Failover(failover::FailoverArguments),
     /// Measure the disk with the synced writes of three nodes; this limits all other benchmarks
     Disk(disk::DiskArguments),
+    /// Measure the calls for applications: publish, subscribe, lone or idle
+    Apps(apps::AppsArguments),
 }
 
 /// Options shared by the benchmarks.
@@ -107,6 +110,7 @@ pub(super) async fn run(command: BenchCommand, context: &mut Context<'_>) -> Res
         }
         BenchCommand::Failover(arguments) => ("gap", failover::run(arguments, context).await?),
         BenchCommand::Disk(arguments) => ("disk", disk::run(arguments).await?),
+        BenchCommand::Apps(arguments) => Box::pin(apps::run(arguments, context)).await?,
     };
     line.insert("system".to_owned(), json!("waymark"));
     line.insert("mode".to_owned(), json!(mode));

@@ -1,0 +1,47 @@
+//! The benchmarks of `AppService`, whose callers use nothing but its stubs. They retry nothing.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `caller` | one application's connection, calls and streams |
+//! | `rates` | publishing and subscribing with batches |
+//! | `waiting` | subscribers that wait: for a lone record, or for nothing |
+
+mod caller;
+mod rates;
+mod waiting;
+
+use clap::{Args, Subcommand};
+
+use super::Measured;
+use crate::cli::Context;
+use crate::cli::exit::Failure;
+
+#[derive(Debug, Clone, Args)]
+pub struct AppsArguments {
+    #[command(subcommand)]
+    measure: AppsMeasure,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+enum AppsMeasure {
+    /// Publish batches as fast as they are stored; compare with throughput
+    Publish(rates::PublishArguments),
+    /// Read and acknowledge a topic from its beginning in a new group; compare with read
+    Subscribe(rates::SubscribeArguments),
+    /// Measure the time from a lone publish to a waiting subscriber; compare with rate --end-to-end
+    Lone(waiting::LoneArguments),
+    /// Hold subscriptions open, so that their cost can be read off the nodes
+    Idle(waiting::IdleArguments),
+}
+
+pub(super) async fn run(
+    arguments: AppsArguments,
+    context: &Context<'_>,
+) -> Result<(&'static str, Measured), Failure> {
+    Ok(match arguments.measure {
+        AppsMeasure::Publish(given) => ("app-publish", rates::publish(given, context).await?),
+        AppsMeasure::Subscribe(given) => ("app-subscribe", rates::subscribe(given, context).await?),
+        AppsMeasure::Lone(given) => ("app-lone", waiting::lone(given, context).await?),
+        AppsMeasure::Idle(given) => ("app-idle", waiting::idle(given, context).await?),
+    })
+}
