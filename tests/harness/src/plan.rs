@@ -39,6 +39,7 @@ impl StormShare {
     pub(crate) const QUEUES: Self = Self { divisor: 23, remainders: &[5, 11, 13, 18, 19] };
     pub(crate) const TIERING: Self = Self { divisor: 29, remainders: &[6, 12, 17, 20, 26] };
     pub(crate) const TEAMS: Self = Self { divisor: 31, remainders: &[4, 9, 17, 20, 27] };
+    pub(crate) const APPS: Self = Self { divisor: 37, remainders: &[12, 23, 27, 30, 34] };
 }
 
 /// Cluster size of most storms.

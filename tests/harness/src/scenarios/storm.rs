@@ -18,7 +18,8 @@ use crate::workload::SETTLE;
 pub(crate) const ALL_WORKLOADS: Scenario = Scenario {
     name: "all-workloads",
     description: "A storm in which all features meet: a group, Kafka's clients, a compacted topic, \
-        transactions, a mirror, schemas, share groups, tiered topics, and faults at references.",
+        transactions, a mirror, schemas, share groups, tiered topics, applications, and faults at \
+        references.",
     fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::Moves],
     is_timed: true,
     after_load: finish_node_changes,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use super::apps::load::AppWorkload;
 use crate::admin_workload;
 use crate::compacted::{Clocks, CompactedTopic};
 use crate::mirrored::{MirroredTopics, kill_processes};
@@ -45,6 +46,7 @@ pub(super) fn begin_all(
         begin_in::<QueueWorkload>(StormShare::QUEUES, plan, sim)?,
         begin_in::<TieredTopics>(StormShare::TIERING, plan, sim)?,
         begin_in::<TeamWorkload>(StormShare::TEAMS, plan, sim)?,
+        begin_in::<AppWorkload>(StormShare::APPS, plan, sim)?,
     ];
     Ok(workloads.into_iter().flatten().collect())
 }
@@ -156,6 +158,20 @@ impl StormWorkload for TeamWorkload {
 
     fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
         self.verdict(sim)
+    }
+}
+
+impl StormWorkload for AppWorkload {
+    fn begin(_: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
+        Self::start_few(sim)
+    }
+
+    fn after_faults(&mut self) {
+        self.stop_publishing();
+    }
+
+    fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
+        Self::settle(*self, sim)
     }
 }
 
