@@ -145,3 +145,41 @@ def test_a_writer_cannot_skip_a_transaction(app: waymark.App, node: ScriptedNode
             next(batches).ack()
         with pytest.raises(TypeError, match="not consumed"):
             next(batches)
+
+
+def test_a_generator_gives_its_records_and_a_forgotten_output_consumes_nothing(
+    app: waymark.App, node: ScriptedNode
+) -> None:
+    node.first_records.append(["a"])
+    with app.subscribe("orders", group="invoicing", writer="invoicing-1") as orders:
+        batch = next(orders.batches())
+        with pytest.raises(TypeError, match="may be empty"):
+            batch.transact("invoices")
+        assert batch.transact("invoices", (text for text in "xy"))
+    assert [len(write.records) for write in node.writes] == [2]
+    assert len(app.publish("orders", (text for text in "xyz"))) == 3
+
+
+def test_a_refused_writer_exchanges_its_ticket_and_does_not_take_its_name_anew(
+    app: waymark.App, node: ScriptedNode
+) -> None:
+    node.first_records.append(["a"])
+    node.steps.append(StatusCode.INVALID_ARGUMENT)
+    with app.subscribe("orders", group="invoicing", writer="invoicing-1") as orders:
+        batch = next(orders.batches())
+        with pytest.raises(waymark.WaymarkError, match="INVALID_ARGUMENT"):
+            batch.transact("invoices", ["x"])
+        assert batch.transact("invoices", ["y"])
+    assert [(it.writer, it.aborted_ticket) for it in node.ticket_requests] == [("invoicing-1", ""), ("", "t1")]
+
+
+def test_a_stream_that_ends_with_a_record_in_hand_is_logged(
+    app: waymark.App, node: ScriptedNode, caplog: pytest.LogCaptureFixture
+) -> None:
+    node.first_records.extend([["a"], ["a"]])
+    with app.subscribe("orders", group="billing") as orders:
+        deliveries = iter(orders)
+        next(deliveries)
+        end_stream(node, orders, StatusCode.UNAVAILABLE)
+        next(deliveries).ack()
+    assert "1 unfinished records come again" in caplog.text

@@ -1,7 +1,7 @@
 """What a program calls: `connect`, and the methods of its result."""
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable
 from typing import Any, overload
 
 from .connection import Connection
@@ -41,7 +41,7 @@ class App:
         self._processes: dict[int, tuple[Connection, dict[str, Publisher]]] = {}
 
     @overload
-    def publish(self, topic: str, records: Sequence[Writable]) -> list[Placement]: ...
+    def publish(self, topic: str, records: Iterable[Writable]) -> list[Placement]: ...
 
     @overload
     def publish(
@@ -49,7 +49,7 @@ class App:
     ) -> Placement: ...
 
     def publish(
-        self, topic: str, records: Sequence[Writable] | None = None, **fields: Any
+        self, topic: str, records: Iterable[Writable] | None = None, **fields: Any
     ) -> Placement | list[Placement]:
         """Stores one record or a list, and returns when a quorum has them on disk."""
         if (records is None) == (not fields):

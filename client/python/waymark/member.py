@@ -1,5 +1,6 @@
 """A member of a group, which outlives its streams: it opens the next one when one ends."""
 
+import logging
 import os
 import threading
 import time
@@ -13,6 +14,7 @@ from .v1 import apps_pb2
 
 # An idle stream gets a message every 15 seconds.
 SILENCE_SECONDS = 45
+LOGGER = logging.getLogger("waymark")
 
 Self = TypeVar("Self", bound="Member")
 
@@ -70,6 +72,7 @@ class Member:
                     most_bytes -= taken[0].ByteSize()
                     while records and (most_bytes := most_bytes - records[0].ByteSize()) >= 0:
                         taken.append(records.popleft())
+                    self._stream.unsettled.update(delivery.ack_id for delivery in taken)
                     return taken
                 end = self._stream.end
                 if end is None:
@@ -79,6 +82,9 @@ class Member:
                     continue
             if end.code != "OK" and not is_retriable(end):
                 raise end
+            if unfinished := len(self._stream.unsettled):
+                LOGGER.warning("%d unfinished records come again, because their stream has ended: %s", unfinished, end)
+                self._stream.unsettled.clear()
             time.sleep(FIRST_PAUSE_SECONDS)
             self._join()
             idle_at = time.monotonic() + self._idle_seconds

@@ -91,7 +91,7 @@ class Publisher:
                 # Halving finds the bad record with few requests, each of which costs a ticket.
                 self._send(calls[: len(calls) // 2])
                 self._send(calls[len(calls) // 2 :])
-            elif has_old_ticket and _has_stored_nothing(error):
+            elif has_old_ticket and (_has_stored_nothing(error) or _is_refusal(error, "NOT_FOUND")):
                 # The ticket may be at fault: it holds the topic's id and limits as they were.
                 self._send(calls)
             else:
@@ -117,5 +117,8 @@ class Publisher:
 
 
 def _has_stored_nothing(error: Exception) -> bool:
-    is_refusal = isinstance(error, WaymarkError) and error.code == "INVALID_ARGUMENT"
-    return is_refusal and not isinstance(error, OutcomeUnknown)
+    return _is_refusal(error, "INVALID_ARGUMENT")
+
+
+def _is_refusal(error: Exception, code: str) -> bool:
+    return isinstance(error, WaymarkError) and error.code == code and not isinstance(error, OutcomeUnknown)

@@ -39,6 +39,5 @@ class Queue(Member):
     def __iter__(self) -> Iterator[Job]:
         while taken := self._take(most_bytes=0):
             delivery, stream = taken[0], self._stream
-            stream.unsettled.add(delivery.ack_id)
             fields = message_fields(delivery)
             yield Job(**fields, delivery_count=delivery.delivery_count, _stream=stream, _ack_id=delivery.ack_id)

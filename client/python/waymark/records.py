@@ -1,6 +1,6 @@
 """Records as a program writes and reads them, and their form on the wire."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -54,6 +54,8 @@ class Page:
 
 
 def encode(record: Writable) -> records_pb2.LogRecord:
+    if record is None:
+        raise TypeError("None is no record: leave it out, or write a tombstone as Record(None, key=...)")
     if not isinstance(record, Record):
         record = Record(record)
     pairs = record.headers.items() if isinstance(record.headers, Mapping) else record.headers
@@ -63,11 +65,9 @@ def encode(record: Writable) -> records_pb2.LogRecord:
     )
 
 
-def encode_all(records: Sequence[Writable]) -> list[records_pb2.LogRecord]:
-    if isinstance(records, (str, bytes)):
+def encode_all(records: Iterable[Writable]) -> list[records_pb2.LogRecord]:
+    if isinstance(records, (str, bytes, Mapping)):
         raise TypeError("records must be a list: put this value into one, or publish it as value=")
-    if any(record is None for record in records):
-        raise TypeError("None is no record: leave it out, or write a tombstone as Record(None, key=...)")
     return [encode(record) for record in records]
 
 

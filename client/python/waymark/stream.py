@@ -25,7 +25,7 @@ class Stream:
         self.end: WaymarkError | None = None
         # Whether the program has said something that only this stream's OK confirms.
         self.needs_ok = False
-        # The jobs that the program has seen and not settled.
+        # The records and jobs that the program has seen, and neither acknowledged nor settled.
         self.unsettled: set[str] = set()
         self._changed = changed
         self._outbox = deque([opening])
@@ -34,7 +34,8 @@ class Stream:
         self._is_closing = False
         metadata = connection.settings.metadata()
         self._channel = connection.dial()
-        method = "Work" if isinstance(opening, apps_pb2.WorkRequest) else "Subscribe"
+        self._has_jobs = isinstance(opening, apps_pb2.WorkRequest)
+        method = "Work" if self._has_jobs else "Subscribe"
         start: grpc.StreamStreamMultiCallable[Request, apps_pb2.Deliveries] = self._channel.stream_stream(
             SERVICE + method, lambda request: request.SerializeToString(), apps_pb2.Deliveries.FromString
         )
@@ -45,6 +46,7 @@ class Stream:
     def ack(self, ack_id: str) -> None:
         with self._changed:
             if self.end is None and not self._is_closing:
+                self.unsettled.discard(ack_id)
                 self._acks.append(ack_id)
                 self._changed.notify_all()
 
@@ -71,7 +73,7 @@ class Stream:
         try:
             with self._changed:
                 # The node would not count these deliveries, so a job that crashes its worker would come for ever.
-                for ack_id in list(self.unsettled):
+                for ack_id in list(self.unsettled if self._has_jobs else ()):
                     self.settle(ack_id, "release")
                 self._is_closing = True
                 self._changed.notify_all()

@@ -1,6 +1,6 @@
 """A member of a consumer group, which acknowledges records or consumes them in atomic writes."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from .connection import Connection
@@ -34,12 +34,21 @@ class Batch(tuple[Delivery, ...]):
         for delivery in self:
             delivery.ack()
 
-    def transact(self, topic: str | Mapping[str, Sequence[Writable]], records: Sequence[Writable] = ()) -> bool:
+    def transact(
+        self, topic: str | Mapping[str, Iterable[Writable]], records: Iterable[Writable] | None = None
+    ) -> bool:
         """Stores the records and consumes this batch, all or none. A mapping gives the records of several topics.
 
         False: nothing has happened, and the batch's records come again, here or at another member.
         """
-        outputs = {topic: records} if isinstance(topic, str) else topic
+        outputs: Mapping[str, Iterable[Writable]]
+        if isinstance(topic, str) and records is not None:
+            outputs = {topic: records}
+        elif isinstance(topic, Mapping) and records is None:
+            outputs = topic
+        else:
+            # A forgotten output must not consume the batch.
+            raise TypeError("transact takes a topic and a list of records, which may be empty, or a dictionary of lists")
         encoded = ((name, record) for name, output in outputs.items() for record in encode_all(output))
         return self._transact([apps_pb2.TopicRecord(topic=name, record=record) for name, record in encoded])
 
@@ -133,12 +142,8 @@ class Subscription(Member):
         deadline = connection.deadline()
         ticket, self._ticket = self._ticket, ""
         ticket = ticket or connection.ticket(self._ticket_request, deadline)
-        self._ticket_request = apps_pb2.TicketRequest(writer=self._writer)
+        # After any failure the ticket is exchanged. Asking by name would replace a writer that has replaced this one.
+        self._ticket_request = apps_pb2.TicketRequest(aborted_ticket=ticket)
         request = apps_pb2.TransactRequest(ticket=ticket, records=records, consumed=ack_ids)
-        try:
-            answer = connection.write(lambda _: connection.attempt("Transact", request, apps_pb2.Ticket), deadline)
-        except WaymarkError as error:
-            if error.code == "ABORTED":
-                self._ticket_request = apps_pb2.TicketRequest(aborted_ticket=ticket)
-            raise
+        answer = connection.write(lambda _: connection.attempt("Transact", request, apps_pb2.Ticket), deadline)
         self._ticket = answer.ticket

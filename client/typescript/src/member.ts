@@ -73,10 +73,16 @@ export abstract class Member implements AsyncDisposable {
         if (this.#isStopped) return;
         if (stream.end) {
           if (stream.end.code !== 'OK' && !isRetriable(stream.end)) throw stream.end;
+          if (stream.unsettled.size > 0) {
+            const what = `${stream.unsettled.size} unfinished records come again, because their stream has ended`;
+            process.emitWarning(`${what}: ${stream.end.message}`, 'WaymarkWarning');
+          }
           await sleep(FIRST_PAUSE_MS);
           await this.join();
         } else if (stream.records.length > 0) {
-          yield present(stream, take(stream.records, mostBytes));
+          const taken = take(stream.records, mostBytes);
+          for (const { ackId } of taken) stream.unsettled.add(ackId);
+          yield present(stream, taken);
           this.afterItem?.();
         } else {
           if (performance.now() >= idleAt) return;

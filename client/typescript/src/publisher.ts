@@ -74,12 +74,14 @@ export class Publisher {
       let next = 0;
       for (const call of calls) call.resolve(placements.slice(next, (next += call.records.length)));
     } catch (error) {
-      const hasStoredNothing = hasCode(error, 'INVALID_ARGUMENT') && !(error instanceof OutcomeUnknown);
+      const isRefusal = !(error instanceof OutcomeUnknown);
+      const hasStoredNothing = isRefusal && hasCode(error, 'INVALID_ARGUMENT');
+      const hasNoTopic = isRefusal && hasCode(error, 'NOT_FOUND');
       if (calls.length > 1 && hasStoredNothing) {
         // Halving finds the bad record with few requests, each of which costs a ticket.
         await this.#send(calls.slice(0, calls.length >> 1));
         await this.#send(calls.slice(calls.length >> 1));
-      } else if (hasOldTicket && hasStoredNothing) {
+      } else if (hasOldTicket && (hasStoredNothing || hasNoTopic)) {
         // The ticket may be at fault: it holds the topic's id and limits as they were.
         await this.#send(calls);
       } else {

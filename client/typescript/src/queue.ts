@@ -33,7 +33,6 @@ export class Queue extends Member implements AsyncIterable<Job> {
   [Symbol.asyncIterator](): AsyncIterator<Job> {
     return this.loop(0, (stream, [taken]) => {
       const { ackId, deliveryCount } = taken!;
-      stream.unsettled.add(ackId);
       return {
         ...decode(taken!),
         deliveryCount,

@@ -7,11 +7,14 @@ import { type LogRecord, LogRecordSchema } from './generated/waymark/v1/records_
 /** Text is stored as UTF-8. */
 export type Data = Uint8Array | string | null;
 
+/** An object or a Map. */
+export type ByName<Value> = Record<string, Value> | ReadonlyMap<string, Value>;
+
 export interface NewRecord {
   /** null is a tombstone. */
   value: Data;
   key?: Data;
-  headers?: Record<string, Data> | [string, Data][];
+  headers?: ByName<Data> | [string, Data][];
   timestampMs?: number;
 }
 
@@ -49,13 +52,21 @@ export function encode(given: Writable): LogRecord {
   if (timestampMs !== undefined && !Number.isSafeInteger(timestampMs)) {
     throw new TypeError('timestampMs must be a whole number, as Date.now() gives');
   }
-  const pairs = Array.isArray(headers) ? headers : Object.entries(headers);
+  const pairs = Array.isArray(headers) ? headers : entriesOf(headers);
   return create(LogRecordSchema, {
     key: copyOf(key),
     value: copyOf(value),
     headers: pairs.map(([name, data]) => ({ key: name, value: copyOf(data) })),
     timestampMs: timestampMs === undefined ? undefined : BigInt(timestampMs),
   });
+}
+
+/** Refuses other objects, such as a promise, which would look empty. */
+export function entriesOf<Value>(named: ByName<Value>): [string, Value][] {
+  if (named instanceof Map) return [...named];
+  const kind = Object.prototype.toString.call(named);
+  if (kind !== '[object Object]') throw new TypeError(`expected a plain object or a Map, not ${kind}`);
+  return Object.entries(named);
 }
 
 export function decode({ topic, partition, record = create(LogRecordSchema) }: Delivery): Message {

@@ -25,12 +25,13 @@ export class Stream {
   end?: WaymarkError;
   /** Whether the program has said something that only this stream's OK confirms. */
   needsOk = false;
-  /** The jobs that the program has seen and not settled. */
+  /** The records and jobs that the program has seen, and neither acknowledged nor settled. */
   readonly unsettled = new Set<string>();
   readonly #call: ClientDuplexStream<Opening['request'], Deliveries>;
   readonly #acks: string[] = [];
   readonly #results = new Map<string, (isConfirmed: boolean) => void>();
   readonly #watchdog: NodeJS.Timeout;
+  readonly #hasJobs: boolean;
   #silentBeats = 0;
   #onEnd?: (status: WaymarkError) => void;
 
@@ -40,6 +41,7 @@ export class Stream {
     opening: Opening,
     private readonly onChange: () => void,
   ) {
+    this.#hasJobs = opening.method.name === 'Work';
     this.#call = client.makeBidiStreamRequest(...wireOf(opening.method), headers);
     this.#call.on('data', (answer: Deliveries) => this.#receive(answer));
     this.#call.on('status', (status: StatusObject) => {
@@ -57,6 +59,7 @@ export class Stream {
   }
 
   ack(ackId: string): void {
+    if (!this.end) this.unsettled.delete(ackId);
     if (this.#acks.push(ackId) === 1) queueMicrotask(() => this.#sendAcks());
   }
 
@@ -75,7 +78,7 @@ export class Stream {
   async finish(): Promise<WaymarkError> {
     if (this.end) return this.end;
     // The node would not count these deliveries, so a job that crashes its worker would come for ever.
-    for (const ackId of [...this.unsettled]) void this.settle(ackId, 'release');
+    for (const ackId of this.#hasJobs ? [...this.unsettled] : []) void this.settle(ackId, 'release');
     this.#sendAcks();
     this.#call.end();
     const timer = setTimeout(() => this.abandon('the node has not answered for 30 s'), ATTEMPT_MS);

@@ -5,7 +5,7 @@ import { hasCode, OutcomeUnknown, WaymarkError } from './errors.js';
 import { AppService, type Delivery as WireDelivery, type TicketRequest } from './generated/waymark/v1/apps_pb.js';
 import type { LogRecord } from './generated/waymark/v1/records_pb.js';
 import { Member, type MemberOptions } from './member.js';
-import { decode, encode, type Message, type Writable } from './records.js';
+import { type ByName, decode, encode, entriesOf, type Message, type Writable } from './records.js';
 import type { Stream } from './stream.js';
 
 // Leaves room for a batch's output in a request of 4 MiB.
@@ -33,7 +33,7 @@ export interface Batch extends ReadonlyArray<Delivery> {
    * false: nothing has happened, and the batch's records come again, here or at another member.
    */
   transact(topic: string, records: readonly Writable[]): Promise<boolean>;
-  transact(recordsByTopic: Record<string, readonly Writable[]>): Promise<boolean>;
+  transact(recordsByTopic: ByName<readonly Writable[]>): Promise<boolean>;
 }
 
 type TopicRecord = { topic: string; record: LogRecord };
@@ -69,8 +69,12 @@ export class Subscription extends Member implements AsyncIterable<Delivery> {
       if (this.#writer !== undefined) this.#unconsumed = source;
       const deliveries = taken.map((delivery) => this.#delivery(stream, delivery));
       const ack = () => deliveries.forEach((delivery) => delivery.ack());
-      const transact = async (target: string | Record<string, readonly Writable[]>, records?: readonly Writable[]) => {
-        const outputs = typeof target === 'string' ? [[target, records ?? []] as const] : Object.entries(target);
+      const transact = async (target: string | ByName<readonly Writable[]>, records?: readonly Writable[]) => {
+        const outputs = typeof target === 'string' ? [[target, records!] as const] : entriesOf(target);
+        // A forgotten output must not consume the batch.
+        if (outputs.some(([, output]) => !Array.isArray(output)) || (typeof target !== 'string' && records)) {
+          throw new TypeError('transact takes a topic and an array of records, which may be empty, or arrays by topic');
+        }
         const encoded = outputs.flatMap(([topic, output]) => output.map((one) => ({ topic, record: encode(one) })));
         return this.#transact(source, encoded);
       };
@@ -142,13 +146,10 @@ export class Subscription extends Member implements AsyncIterable<Delivery> {
     const { connection } = this;
     const deadline = connection.deadline();
     const ticket = this.#ticket || (await connection.ticket(this.#purpose(), deadline));
-    this.#ticket = this.#abortedTicket = '';
+    // After any failure the ticket is exchanged. Asking by name would replace a writer that has replaced this one.
+    this.#ticket = '';
+    this.#abortedTicket = ticket;
     const attempt = () => connection.attempt(AppService.method.transact, { ticket, records, consumed });
-    try {
-      this.#ticket = (await connection.write(attempt, deadline)).ticket;
-    } catch (error) {
-      if (hasCode(error, 'ABORTED')) this.#abortedTicket = ticket;
-      throw error;
-    }
+    this.#ticket = (await connection.write(attempt, deadline)).ticket;
   }
 }

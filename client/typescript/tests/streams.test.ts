@@ -156,3 +156,15 @@ test('a writer cannot skip a transaction', async (t) => {
   await assert.rejects(collect((await app.subscribe('orders', WRITER)).batches()), /not consumed/);
   await assert.rejects(collect(await app.subscribe('orders', WRITER)), /loop over batches/);
 });
+
+test('a Map gives its records, and a forgotten output consumes nothing', async (t) => {
+  const { node, app } = await start(t);
+  node.firstRecords.push(['a']);
+  for await (const batch of (await app.subscribe('orders', WRITER)).batches()) {
+    await assert.rejects(batch.transact('invoices', undefined as never), /may be empty/);
+    await assert.rejects(batch.transact(Promise.resolve({}) as never), /plain object/);
+    assert.ok(await batch.transact(new Map([['invoices', ['x', 'y']]])));
+    break;
+  }
+  assert.deepEqual(node.transactions.map(({ records }) => records.length), [2]);
+});
