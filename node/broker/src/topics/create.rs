@@ -55,7 +55,7 @@ impl BrokerCore {
         topic.configs.retain(|(key, value)| !is_implied(keys, key, value));
         let defaults = self.defaults(keys)?;
         let spec = spec(topic, &defaults)?;
-        let config = defaults.settings.config(&spec.configs, keys, spec.replication);
+        let config = defaults.settings.config(&spec.configs, keys);
         let untiered = TopicConfig::default();
         self.check_tiering(&spec.name, &untiered, &config.unwrap_or_default(), change).await?;
         if change.validate_only {

@@ -156,7 +156,7 @@ impl TopicAdmin for Broker {
         let before = present.configs.clone();
         let planned = resettled(present, &configs, keys, change.validate_only)?;
         let [before, after] = [&before, &planned.configs]
-            .map(|own| planned.defaults.config(own, KeySet::Tiering, u32::MAX).unwrap_or_default());
+            .map(|own| planned.defaults.config(own, KeySet::Tiering).unwrap_or_default());
         self.core.check_tiering(&planned.name, &before, &after, change).await?;
         if change.validate_only {
             let (topic, ops, expected_version) = (planned.id, configs.ops.clone(), None);

@@ -150,7 +150,7 @@ impl RestoreTarget {
         if let Some(from) = retention_ms.filter(|_| self.keeps_expired) {
             set("retention.ms", from, "-1".to_owned());
         }
-        let config = topic.defaults.config(&topic.configs, KeySet::Tiering, topic.replication);
+        let config = topic.defaults.config(&topic.configs, KeySet::Tiering);
         topic.config = match topic.phase {
             TopicPhase::Deleting => TopicConfig::without_defaults(&topic.configs),
             _ => config.map_err(|error| Refusal::Invalid(error.to_string()))?,

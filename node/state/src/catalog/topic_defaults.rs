@@ -54,8 +54,7 @@ impl Catalog {
         let defaults = defaults.map_err(|error| Refusal::Invalid(error.to_string()))?;
         let mut changed = Vec::new();
         for topic in self.topics.values().filter(|topic| follows_defaults(topic)) {
-            let config =
-                defaults.checked_config(&topic.configs, KeySet::Tiering, topic.replication);
+            let config = defaults.config(&topic.configs, KeySet::Tiering);
             let config = config.map_err(|error| {
                 Refusal::Invalid(format!("these defaults do not fit topic {}: {error}", topic.name))
             })?;

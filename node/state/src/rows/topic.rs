@@ -54,7 +54,7 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
         (TopicDefaults::default(), TopicConfig::without_defaults(&configs))
     } else {
         let defaults = catalog.defaults_of(id, &message.name);
-        let config = defaults.config(&configs, KeySet::Tiering, message.replication)?;
+        let config = defaults.config(&configs, KeySet::Tiering)?;
         (defaults, config)
     };
     let malformed = |source| RowError::Value { family: FAMILY, source };

@@ -40,6 +40,9 @@ pub const DEFAULT_KEYS: [(&str, &str); 28] = [
 ];
 /// The defaults are part of the catalog's root row, which every change writes again.
 const LONGEST_VALUE: usize = 64;
+/// Every replication factor honours this default of `min.insync.replicas`, which, as in Kafka, asks
+/// for no more replicas than a topic has.
+const MOST_IN_SYNC: i32 = 2;
 
 /// Returns the keys that can have a default, each with its name for Kafka's brokers.
 pub fn default_keys() -> impl Iterator<Item = (&'static TopicKey, &'static str)> {
@@ -82,7 +85,12 @@ impl TopicDefaults {
                 None => values.remove(name),
             };
         }
-        TopicConfig::parse(pairs(&values))?;
+        let asked = TopicConfig::parse(pairs(&values))?.min_insync_replicas;
+        if asked > MOST_IN_SYNC {
+            let legal = "1 or 2 as a default; a topic with more replicas can set its own".into();
+            let value = asked.to_string();
+            return Err(TopicConfigError::BadValue { key: "min.insync.replicas", legal, value });
+        }
         Ok(Self(Arc::new(values)))
     }
 
@@ -94,12 +102,9 @@ impl TopicDefaults {
         &self,
         own: &BTreeMap<String, String>,
         keys: KeySet,
-        replication: u32,
     ) -> Result<TopicConfig, TopicConfigError> {
-        let mut base = TopicConfig::parse(pairs(&self.0))?;
-        // As in Kafka, the default asks for no more replicas than a topic has.
-        let replicas = i32::try_from(replication).unwrap_or(i32::MAX).max(1);
-        base.min_insync_replicas = base.min_insync_replicas.min(replicas);
+        // That default always holds, so no check of a replication factor may depend on it.
+        let base = TopicConfig { min_insync_replicas: 1, ..TopicConfig::parse(pairs(&self.0))? };
         base.with(keys, pairs(own)).map_err(|error| self.blame(error, own))
     }
 
@@ -113,8 +118,8 @@ impl TopicDefaults {
         keys: KeySet,
         replication: u32,
     ) -> Result<TopicConfig, TopicConfigError> {
-        let config = self.config(own, keys, replication)?;
-        config.check_replication(replication).map_err(|error| self.blame(error, own))?;
+        let config = self.config(own, keys)?;
+        config.check_replication(replication)?;
         Ok(config)
     }
 

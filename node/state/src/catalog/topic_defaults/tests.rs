@@ -84,7 +84,7 @@ fn a_default_that_does_not_fit_a_topic_names_it_and_changes_nothing() {
     let before = catalog.clone();
     for (change, cause) in [
         (("retention.ms", "5"), "topic t2: topic config local.retention.ms must be 0 to 5"),
-        (("min.insync.replicas", "3"), "give the topic a value of its own"),
+        (("min.insync.replicas", "3"), "1 or 2 as a default"),
         (("read.only", "true"), "no default for \"read.only\""),
         (("retention.ms", "soon"), "a whole number"),
     ] {
@@ -94,10 +94,13 @@ fn a_default_that_does_not_fit_a_topic_names_it_and_changes_nothing() {
     }
 }
 
+/// A replica that has restarted would otherwise differ from one that has seen the factor change.
 #[test]
-fn a_default_of_two_replicas_in_sync_allows_a_topic_with_one() {
-    let catalog = catalog_after([set(&[("min.insync.replicas", "2")]), create(1, 1, &[])]);
-    assert_eq!(catalog.topic(topic(1)).unwrap().config.min_insync_replicas, 1);
+fn no_configuration_depends_on_the_replication_factor() {
+    let change = set(&[("min.insync.replicas", "2")]);
+    let catalog = catalog_after([change, create(1, 1, &[]), create(2, 3, &[])]);
+    let [single, replicated] = [1, 2].map(|number| &catalog.topic(topic(number)).unwrap().config);
+    assert_eq!(single, replicated);
 }
 
 #[test]
