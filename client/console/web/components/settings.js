@@ -14,15 +14,17 @@ import { Table } from './table.js';
 
 /** @param {Owner & { setting: Setting, version?: number }} props */
 function EditSetting({ kind, owner, setting: { key, value: present, default: usual, legal, unit, help }, version }) {
-  const [value, setValue] = useState(present ?? '');
-  const isUsual = value === usual;
+  // A value that equals the default is still the topic's own, and stays when the default changes.
+  const [own, setValue] = useState(/** @type {string | null} */ (present ?? ''));
+  const isUsual = own === null;
+  const value = own ?? usual;
   const submit = () => change(`${kind}/alter`, { [kind]: owner, version, ...(isUsual ? { unset: [key] } : { set: { [key]: value } }) }).then(() => notify(`${key} changed`));
   const line = command(`${kind} alter`, [owner], isUsual ? { unset: key } : { set: `${key}=${value}` });
   const mayDelete = ['retention.ms', 'retention.bytes', 'cleanup.policy'].includes(key);
   return html`<${ChangeDialog} title="Edit ${key}" verb="Save" command=${line} submit=${submit} confirm=${mayDelete ? owner : null}>
     <p>${prose(help)}</p>
     <${Field} label="Value" value=${value} set=${setValue} hint="${legal} ${unit}" />
-    <div><${Button} onClick=${() => setValue(usual)}>Use the default${usual && `, ${usual}`}<//></div>
+    <div><${Button} onClick=${() => setValue(null)}>Use the default${usual && `, ${usual}`}<//></div>
     ${mayDelete && html`<${Banner} tone="warning">This setting decides which records are deleted. It applies at once.<//>`}
   <//>`;
 }

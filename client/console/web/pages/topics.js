@@ -15,7 +15,7 @@ import { site } from '../site.js';
 /** @type {[string, string][]} */
 const RETENTIONS = [['', 'Default'], ['3600000', '1 hour'], ['86400000', '1 day'], ['2592000000', '30 days'], ['-1', 'For ever']];
 /** @type {[string, string][]} */
-const POLICIES = [['', 'Delete old records'], ['compact', 'Keep the newest of each key'], ['compact,delete', 'Both']];
+const POLICIES = [['', 'Default'], ['delete', 'Delete old records'], ['compact', 'Keep the newest of each key'], ['compact,delete', 'Both']];
 
 /** @param {Maybe<string>} policy */
 export const isCompacted = (policy) => Boolean(policy?.includes('compact'));

@@ -21,7 +21,7 @@ use super::execution::config_changes;
 use super::model::{
     ClusterContents, EntryName, FileSection, PARTITIONS, REPLICATION, topic_settings,
 };
-use super::plan::{PlannedChange, PlannedStep, StepEffect, ValueChange, lockout};
+use super::plan::{PlannedChange, PlannedStep, StepEffect, ValueChange, is_legal_under, lockout};
 
 /// Why the cluster would refuse something, if it would.
 type Objection = Result<Option<String>, Failure>;
@@ -157,12 +157,19 @@ impl StepChecker<'_> {
         match self.admin.mirror_calls().validate(self.new_topic(topic)).await {
             Err(error) if exists && of_existing.into_iter().any(|code| error.is(code)) => Ok(None),
             // The plan has checked the settings under the new defaults, which the node lacks yet.
-            Err(error) if error.is(ErrorCode::InvalidConfig) && step.follows_defaults() => Ok(None),
+            Err(error) if error.is(ErrorCode::InvalidConfig) && self.needs_new_defaults(topic) => {
+                Ok(None)
+            }
             Err(error) if error.is(ErrorCode::PolicyViolation) && self.alters_limit_of(topic) => {
                 Ok(None)
             }
             outcome => objection(outcome),
         }
+    }
+
+    fn needs_new_defaults(&self, topic: &str) -> bool {
+        let values = self.wanted.entries.get(&EntryName::Topic(topic.to_owned()));
+        values.is_some_and(|values| !is_legal_under(self.view.topic_defaults(), values))
     }
 
     fn new_topic(&self, topic: &str) -> wire::NewTopic {
@@ -249,6 +256,7 @@ impl StepChecker<'_> {
             (Alter, Resource::CLUSTER),
             (Describe, Resource::CLUSTER),
             (AlterConfigs, Resource::CLUSTER),
+            (DescribeConfigs, Resource::CLUSTER),
             (Describe, Resource::topic(&below)),
             (AlterConfigs, Resource::topic(&below)),
             (AlterConfigs, Resource::group(&below)),

@@ -31,6 +31,10 @@ pub(super) async fn run(admin: &Admin, prefix: &str) -> Result<(Value, String), 
 /// Returns what belongs into the file, and a sentence for all that it lacks.
 pub(super) fn exported(view: &ClusterView, prefix: &str) -> (ClusterContents, Vec<String>) {
     let mut contents = view.contents.within(prefix);
+    // Without the table, `apply` would not notice a default that is set later.
+    if prefix.is_empty() {
+        contents.entries.entry(EntryName::TopicDefaults).or_default();
+    }
     contents.incomplete = view.gaps.keys().copied().collect();
     let gaps = view.gaps.iter();
     let mut notes = Vec::from_iter(

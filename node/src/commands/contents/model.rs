@@ -166,6 +166,12 @@ impl ClusterContents {
         part
     }
 
+    /// Returns the highest replication factor that a topic names.
+    pub(in crate::commands) fn most_replicas(&self) -> usize {
+        let factors = self.entries.values().filter_map(|values| values.get(REPLICATION));
+        factors.filter_map(|factor| factor.parse().ok()).max().unwrap_or(0)
+    }
+
     /// Counts entries, ACLs and the users of roles.
     pub(super) fn count(&self) -> usize {
         self.entries.len() + self.members.len() + self.acls.len()

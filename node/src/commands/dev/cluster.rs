@@ -71,6 +71,14 @@ impl DevCluster {
 
     /// Kept data gets no change that needs a confirmation: that takes `waymark apply` itself.
     async fn apply(&self, contents: &ClusterContents) -> Result<(), Box<dyn Error>> {
+        let replicas = contents.most_replicas();
+        if replicas > self.local.addresses().len() {
+            return Err(format!(
+                "a topic of the file has {replicas} replicas: add --nodes {replicas}, or remove \
+                 replication-factor from the file"
+            )
+            .into());
+        }
         let client = members::client(self.local.addresses(), self.admin.as_deref()).await?;
         let report = apply_contents(&client, contents, &ApplyOptions::default()).await?;
         match report.failure() {

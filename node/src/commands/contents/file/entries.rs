@@ -71,6 +71,18 @@ fn prefix_of(field: &TomlField<'_>) -> FieldResult<String> {
 
 impl ContentsReader {
     pub(super) fn read_topic_defaults(&mut self, table: &TomlField<'_>) -> FieldResult<()> {
+        for field in table.dotted_fields()? {
+            let named =
+                DEFAULT_KEYS.iter().find(|(own, kafka)| field.key == *own || field.key == *kafka);
+            let why = match named {
+                Some((own, _)) if field.key != *own => format!("write {own} for {}", field.key),
+                None if all_keys().any(|key| key.name == field.key) => {
+                    format!("{} can have no default: set it in each topic", field.key)
+                }
+                _ => continue,
+            };
+            return Err(field.wrong(why));
+        }
         let values = values(table, &DEFAULT_KEYS.map(|(key, _)| key), topic_value)?;
         as_defaults(&values).map_err(|why| table.wrong(why))?;
         self.add(table, EntryName::TopicDefaults, values)

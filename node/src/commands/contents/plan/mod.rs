@@ -15,7 +15,7 @@ mod subjects;
 mod tests;
 mod topics;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use waymark_node::broker::share::DEAD_LETTER_TOPIC;
 use waymark_node::state::access::Team;
@@ -24,6 +24,7 @@ pub(super) use self::access::lockout;
 use self::step::StepOrder;
 pub(super) use self::step::{PlannedChange, PlannedStep, StepEffect, ValueChange};
 pub(super) use self::subjects::level_in_effect;
+pub(super) use self::topics::is_legal_under;
 use super::cluster::ClusterView;
 use super::model::{ClusterContents, ENFORCED, EntryName, EntryValues, FileSection, PARTITIONS};
 
@@ -40,9 +41,9 @@ pub(super) struct ChangePlan {
 /// Compares a file with a cluster, within the prefix of that file.
 pub(super) fn plan(wanted: &ClusterContents, view: &ClusterView, prunes: bool) -> ChangePlan {
     let present = view.contents.within(&wanted.prefix);
-    let early_topics = BTreeMap::new();
+    let judged_topics = BTreeSet::new();
     let mut planner =
-        Planner { wanted, present, view, prunes, early_topics, plan: ChangePlan::default() };
+        Planner { wanted, present, view, prunes, judged_topics, plan: ChangePlan::default() };
     for (name, values) in &wanted.entries {
         match name {
             EntryName::TopicDefaults => {}
@@ -66,8 +67,8 @@ struct Planner<'a> {
     present: ClusterContents,
     view: &'a ClusterView,
     prunes: bool,
-    /// The new values of the topics that change before the defaults do.
-    early_topics: BTreeMap<EntryName, EntryValues>,
+    /// The topics whose own steps tell what they lose, also by new defaults.
+    judged_topics: BTreeSet<EntryName>,
     plan: ChangePlan,
 }
 

@@ -25,7 +25,7 @@ pub(super) enum StepOrder {
     Losses,
     /// They may delete records too.
     Defaults,
-    /// The changes of topics that need the new defaults, or delete records under the old ones.
+    /// The changes of topics that would be illegal or delete records under the old defaults.
     AfterDefaults,
     /// From here on, a failure between two steps must allow nothing that a denial should prevent.
     Denials,

@@ -69,6 +69,21 @@ fn a_retention_moves_between_a_topic_and_the_defaults_without_a_loss() {
 }
 
 #[test]
+fn a_topic_gets_its_own_retention_before_a_shorter_default_could_reach_it() {
+    let wanted = "[topic-defaults]\nretention.ms = \"1h\"\n[topics.a]\nretention.ms = \"3d\"";
+    let plan = planned("[topics.a]", wanted);
+    assert_eq!(titles(&plan), ["topic \"a\"", "the topic defaults"]);
+    assert_eq!(plan.steps.iter().map(|step| step.losses.len()).collect::<Vec<_>>(), [1, 0]);
+}
+
+#[test]
+fn a_topic_that_would_lose_records_in_either_order_is_refused() {
+    let present = "[topic-defaults]\nretention.bytes = 5\n[topics.a]\nretention.bytes = -1";
+    let wanted = "[topic-defaults]\nretention.ms = 5\n[topics.a]\nretention.ms = -1";
+    assert!(planned(present, wanted).problems[0].contains("unsets none"));
+}
+
+#[test]
 fn a_shorter_default_names_the_topics_that_follow_it_even_if_the_file_lacks_them() {
     let present = "[topics.a]\n[topics.b]\nretention.ms = 9";
     let plan = planned(present, "[topic-defaults]\nretention.ms = 5\n[topics.new]");

@@ -1,7 +1,8 @@
 //! Plans topics and their defaults: refuses what a topic cannot become, and finds the changes that
 //! delete records.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::error::Error;
 
 use waymark_node::state::topic_config::{KeySet, TopicConfig, TopicConfigError};
 
@@ -11,6 +12,9 @@ use super::super::model::{
 use super::step::StepOrder;
 use super::{Planner, ValueChange, differences, number};
 
+/// When a topic changes, and the losses that its new settings cause.
+type TopicTurn = Result<(StepOrder, Vec<String>), Box<dyn Error>>;
+
 /// Returns the configuration of a topic with these values under these defaults.
 fn config(defaults: &EntryValues, values: &EntryValues) -> Result<TopicConfig, TopicConfigError> {
     let own = topic_settings(values).map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -19,14 +23,21 @@ fn config(defaults: &EntryValues, values: &EntryValues) -> Result<TopicConfig, T
     as_defaults(defaults)?.checked_config(&own.collect(), KeySet::Tiering, replication)
 }
 
+/// Returns whether a topic may have these values under these defaults.
+pub(in super::super) fn is_legal_under(defaults: &EntryValues, values: &EntryValues) -> bool {
+    config(defaults, values).is_ok()
+}
+
 /// Checks a change between two configurations, and returns the losses that it causes.
-fn judge(
-    before: Result<TopicConfig, TopicConfigError>,
-    after: Result<TopicConfig, TopicConfigError>,
-) -> Result<Vec<String>, TopicConfigError> {
-    let (before, after) = (before?, after?);
-    after.check_change_from(&before)?;
-    Ok(after.losses_since(&before).into_iter().map(str::to_owned).collect())
+fn judge(before: &TopicConfig, after: &TopicConfig) -> Result<Vec<String>, TopicConfigError> {
+    after.check_change_from(before)?;
+    Ok(after.losses_since(before).into_iter().map(str::to_owned).collect())
+}
+
+/// Returns whether a topic, on its way between two configurations, keeps all that both keep.
+fn is_harmless(between: &TopicConfig, [before, after]: [&TopicConfig; 2]) -> bool {
+    let (since_before, since_after) = (between.losses_since(before), between.losses_since(after));
+    !since_before.iter().any(|cause| since_after.contains(cause))
 }
 
 impl Planner<'_> {
@@ -36,8 +47,6 @@ impl Planner<'_> {
         wanted.filter(|wanted| *wanted != self.view.topic_defaults())
     }
 
-    /// Plans a topic. A change that loses no record comes before new defaults, and any other after
-    /// them. So a value can move between a topic and the defaults without a gap.
     pub(super) fn plan_topic(&mut self, topic: &str, values: &EntryValues) {
         let name = EntryName::Topic(topic.to_owned());
         let before = self.present.entries.get(&name);
@@ -50,60 +59,70 @@ impl Planner<'_> {
         let replicas = before.and_then(|before| before.get(REPLICATION));
         after.extend(replicas.map(|count| (REPLICATION.to_owned(), count.clone())));
         let judged = match before {
+            None => self.turn_of_new(&after),
             Some(_) if changes.is_empty() => return,
             Some(_) if self.view.mirrors.contains(topic) => Err(
                 "it is a mirror, and differs from the file: promote it, or remove it from the file"
-                    .to_owned(),
+                    .into(),
             ),
-            _ => before
-                .map_or(Ok(()), |before| check_shape(before, values))
-                .and_then(|()| self.turn_of(before, &after).map_err(|why| why.to_string())),
+            Some(before) => check_shape(before, values)
+                .map_err(Into::into)
+                .and_then(|()| self.turn_of(before, &after)),
         };
+        self.judged_topics.insert(name.clone());
         match judged {
-            Ok((order, losses)) => {
-                if order == StepOrder::Topics {
-                    self.early_topics.insert(name.clone(), after);
-                }
-                self.push(order, &name, changes, losses);
-            }
+            Ok((order, losses)) => self.push(order, &name, changes, losses),
             Err(why) => self.refuse(&name, why),
         }
     }
 
-    /// Returns when a topic gets its new settings, and the losses that these cause then.
-    fn turn_of(
-        &self,
-        before: Option<&EntryValues>,
-        after: &EntryValues,
-    ) -> Result<(StepOrder, Vec<String>), TopicConfigError> {
-        let under =
-            |defaults| judge(config(defaults, before.unwrap_or(after)), config(defaults, after));
-        match (under(self.view.topic_defaults()), self.new_defaults()) {
-            (Ok(losses), _) if losses.is_empty() => Ok((StepOrder::Topics, losses)),
-            (judged, None) => Ok((StepOrder::Losses, judged?)),
-            (_, Some(defaults)) => Ok((StepOrder::AfterDefaults, under(defaults)?)),
+    fn turn_of_new(&self, values: &EntryValues) -> TopicTurn {
+        let old = self.view.topic_defaults();
+        config(self.new_defaults().unwrap_or(old), values)?;
+        let is_early = is_legal_under(old, values);
+        Ok((if is_early { StepOrder::Topics } else { StepOrder::AfterDefaults }, Vec::new()))
+    }
+
+    /// A topic changes before or after the defaults, whichever deletes nothing in between.
+    fn turn_of(&self, before: &EntryValues, after: &EntryValues) -> TopicTurn {
+        let old = self.view.topic_defaults();
+        let new = self.new_defaults().unwrap_or(old);
+        let (first, last) = (config(old, before)?, config(new, after)?);
+        let losses = judge(&first, &last)?;
+        let passes = |defaults, values| {
+            config(defaults, values).is_ok_and(|between| is_harmless(&between, [&first, &last]))
+        };
+        if passes(old, after) {
+            Ok((if losses.is_empty() { StepOrder::Topics } else { StepOrder::Losses }, losses))
+        } else if passes(new, before) {
+            Ok((StepOrder::AfterDefaults, losses))
+        } else {
+            Err("it could lose records between its own change and that of the defaults: first \
+                 apply a file that sets its new values and unsets none"
+                .into())
         }
     }
 
-    /// Plans the defaults, for the topics as they are when those have their turn.
+    /// Plans the defaults, and judges the topics that have no step of their own.
     pub(super) fn plan_topic_defaults(&mut self) {
         let name = EntryName::TopicDefaults;
         let Some(new) = self.new_defaults() else { return };
         let old = self.view.topic_defaults();
-        let mut topics = BTreeMap::from_iter(self.present.entries.iter());
-        topics.retain(|name, _| matches!(name, EntryName::Topic(_)));
-        topics.extend(&self.early_topics);
+        let losses_of = |values: &EntryValues| judge(&config(old, values)?, &config(new, values)?);
         let (mut losses, mut problems) = (Vec::new(), Vec::new());
-        for (topic, values) in topics {
-            match judge(config(old, values), config(new, values)) {
-                Ok(_) if !self.present.entries.contains_key(topic) => {}
+        for (topic, values) in &self.present.entries {
+            if !matches!(topic, EntryName::Topic(_)) || self.judged_topics.contains(topic) {
+                continue;
+            }
+            match losses_of(values) {
                 Ok(causes) => losses.extend(causes.iter().map(|why| format!("in {topic}, {why}"))),
                 Err(why) => problems.push(format!("they do not fit {topic}: {why}")),
             }
         }
         if self.view.gaps.contains_key(&FileSection::Topics) {
-            let unknown = EntryValues::new();
-            let causes = judge(config(old, &unknown), config(new, &unknown)).unwrap_or_default();
+            let policy = |policy: &str| [("cleanup.policy".to_owned(), policy.to_owned())].into();
+            let hidden = [EntryValues::new(), policy("delete"), policy("compact")];
+            let causes = BTreeSet::from_iter(hidden.iter().flat_map(losses_of).flatten());
             losses.extend(causes.iter().map(|why| format!("in topics that you cannot see, {why}")));
         }
         let changes = differences(Some(old), new);
