@@ -59,6 +59,8 @@ pub(super) struct CallContext {
     pub(super) lock_epoch: Option<i32>,
     /// The connection whose memory the call uses.
     pub(super) account: Arc<Account>,
+    /// The node makes the call itself, so its request takes none of that memory.
+    pub(super) is_own: bool,
     /// The address of the node to forward the whole call to, set once by a handler. `None` if the
     /// call was already forwarded.
     relay: Option<Arc<OnceLock<String>>>,
@@ -83,7 +85,17 @@ impl CallContext {
         let fingerprint = number(headers, FINGERPRINT)?;
         let lock_epoch = number(headers, LOCK_EPOCH)?;
         let deadline = deadline(headers);
-        Ok(Self { id, deadline, caller, require, fingerprint, lock_epoch, account, relay })
+        Ok(Self {
+            id,
+            deadline,
+            caller,
+            require,
+            fingerprint,
+            lock_epoch,
+            account,
+            is_own: false,
+            relay,
+        })
     }
 
     /// Returns the context of a request. A request that bypassed the middleware, as in a test, gets
@@ -97,6 +109,7 @@ impl CallContext {
             fingerprint: None,
             lock_epoch: None,
             account: Account::detached(),
+            is_own: false,
             relay: None,
         })
     }

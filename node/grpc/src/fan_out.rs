@@ -18,7 +18,6 @@ use super::Api;
 use super::authentication::vouch;
 use super::call::{CallContext, LOCK_EPOCH, REQUEST_ID, REQUIRE};
 use super::convert::cluster::node_number;
-use super::forwarding::silenced;
 use super::node_channels::NodeChannel;
 use super::node_clients;
 use super::refusal::refuse;
@@ -165,7 +164,7 @@ async fn answer<A>(
 ) -> Result<A, Status> {
     tokio::select! {
         answered = sent => answered,
-        () = silenced(api.admin(), address) => Err(Status::unavailable("nothing is heard of it")),
+        () = api.parts.channels.until_silent(address) => Err(Status::unavailable("nothing is heard of it")),
     }
 }
 

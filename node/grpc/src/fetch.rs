@@ -90,6 +90,10 @@ async fn poll(
         }
         let notifier = pass.idle.iter().map(|(at, seen)| logs.changed(*at, *seen));
         let mut changed = pin!(select_all(notifier));
+        if call.is_own && pass.frame.bytes == 0 {
+            // It holds nothing that others could need.
+            check_at = until;
+        }
         while timeout_at(until.min(check_at), &mut changed).await.is_err() {
             if until <= check_at || account.holds_others_up() {
                 return pass.finish();

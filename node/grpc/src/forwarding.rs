@@ -7,18 +7,14 @@
 use std::error::Error;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::OptionFuture;
 use http::{HeaderMap, HeaderValue, Request, Response, Uri, header};
 use http_body::{Body as _, Frame};
-use tokio::time::sleep;
 use tonic::Code;
 use tonic::body::Body;
 use tower::{Service as _, ServiceExt as _};
-use waymark_node_base::mutants;
-use waymark_node_broker::admin::SharedAdmin;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::NodeId;
 use waymark_proto::transport::MAX_MESSAGE;
@@ -113,21 +109,6 @@ fn outgoing(mut request: Request<Body>, call: &CallContext) -> Option<Request<Bo
     Some(request)
 }
 
-/// Interval between liveness checks of a node with a request in flight.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Resolves once liveness tracking shows that the node at `address` is down or isolated. An
-/// isolated node may still accept client calls and keep them waiting for a quorum that it does not
-/// have.
-pub(super) async fn silenced(admin: &SharedAdmin, address: &str) {
-    loop {
-        sleep(POLL_INTERVAL).await;
-        if !admin.may_be_alive_at(address) && !mutants::planted!("waits-for-dead-node") {
-            return;
-        }
-    }
-}
-
 /// Forwards a call to the node at `address`. `here` is the local response, used as a fallback.
 pub(super) async fn pass_on(
     api: &Api,
@@ -149,7 +130,9 @@ pub(super) async fn relay(
     let target = api.admin().nodes().into_iter().find(|view| view.node == node);
     let sent = target.as_ref().map(|view| send(api, &view.address, request, call, method));
     OptionFuture::from(sent).await.flatten().unwrap_or_else(|| {
-        let message = format!("node {} cannot reach node {node}", api.parts.node);
+        let at = target.as_ref().map(|view| format!(" at its client address {}", view.address));
+        let message =
+            format!("node {} cannot reach node {node}{}", api.parts.node, at.unwrap_or_default());
         whole_call(refuse(FailureCode::NoLeader, message)).into_http()
     })
 }
@@ -167,7 +150,7 @@ async fn send(
     let sent = async { channel.ready().await?.call(request).await };
     let answered = tokio::select! {
         answered = sent => answered.map_err(|error| (never_sent(&error), error.to_string())),
-        () = silenced(api.admin(), address) => Err((false, "nothing is heard of it".to_owned())),
+        () = api.parts.channels.until_silent(address) => Err((false, "nothing is heard of it".to_owned())),
     };
     match answered {
         Ok(answer) => Some(answer),

@@ -17,6 +17,7 @@
 //! | `topic_refs` | resolving topic references |
 //! | `addressee` | refusing calls that were meant for another node or cluster |
 //! | `forwarding`, `fan_out`, `node_channels`, `node_clients` | forwarding a call, or its items, to the leader |
+//! | `silence` | giving up a forwarded call whose node is down |
 //! | `own_services` | the calls that `AppService` makes for its callers |
 //! | `other_nodes` | calls to another node for the Kafka listener |
 //! | `produce`, `produce_stream`, `receipt_order` | appending |
@@ -72,6 +73,7 @@ mod refusal;
 mod rotation;
 mod schemas;
 mod shares;
+mod silence;
 mod status;
 #[cfg(test)]
 mod tests;

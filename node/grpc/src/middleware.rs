@@ -146,13 +146,14 @@ impl CallMiddleware {
         ready(&api, method)?;
         check_certificate(&api.parts.access, &head, &account, method).await?;
         let (access, login) = (&api.parts.access, caller.login.clone());
-        let call = CallContext::read(
+        let mut call = CallContext::read(
             &head.headers,
             caller,
             Arc::clone(&account),
             Arc::clone(id),
             api.cluster(),
         )?;
+        call.is_own = self.entrance == Entrance::Local;
         let body = request_while_valid(body, access, &login);
         let (deadline, request) = (call.deadline + GRACE, Request::from_parts(head, body));
         let answering = handle(&self.handler, &api, request, call, method);

@@ -19,6 +19,7 @@ use waymark_proto::transport::Dial;
 
 use super::addressee::{HOP_TO, is_misdirected};
 use super::call::CLUSTER_ID;
+use super::silence::SilenceWatch;
 
 /// Connections to other nodes, made when first needed.
 #[derive(Debug)]
@@ -30,6 +31,7 @@ pub struct NodeChannels {
     /// By the dialled address, and the node that must answer there. A node that has left or changed
     /// its address leaves one idle channel behind.
     channels: Mutex<BTreeMap<(String, Option<NodeId>), RedialingChannel>>,
+    silence: SilenceWatch,
 }
 
 impl NodeChannels {
@@ -42,7 +44,14 @@ impl NodeChannels {
         peers: Option<Directory>,
         cluster: watch::Receiver<Option<ClusterId>>,
     ) -> Self {
-        Self { dial, admin, peers, cluster, channels: Mutex::default() }
+        Self {
+            dial,
+            admin,
+            peers,
+            cluster,
+            channels: Mutex::default(),
+            silence: SilenceWatch::default(),
+        }
     }
 
     pub(super) fn uses_peer_listener(&self) -> bool {
@@ -73,6 +82,11 @@ impl NodeChannels {
             }
         };
         Some(NodeChannel { channel, node, cluster: *self.cluster.borrow() })
+    }
+
+    /// Resolves once the node with this client address counts as down or isolated.
+    pub(super) async fn until_silent(&self, address: &str) {
+        self.silence.until_silent(&self.admin, address).await;
     }
 
     /// Returns the channel to a node, if it is known.

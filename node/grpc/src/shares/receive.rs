@@ -87,7 +87,7 @@ impl Api {
         tokio::select! {
             biased;
             fetched = Box::pin(self.guard.share_fetch(fetch, &mut byte_limit)) => fetched,
-            () = holds_others_up => Ok(FetchedShares::new()),
+            () = holds_others_up, if !call.is_own => Ok(FetchedShares::new()),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The benchmarks of `AppService`, whose callers use nothing but its stubs. They retry nothing.
+//! The benchmarks of `AppService`, whose callers use only its stubs. They retry only joins.
 //!
 //! | file | owns |
 //! |---|---|

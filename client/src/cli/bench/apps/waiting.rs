@@ -19,6 +19,7 @@ use crate::cli::measure::Latencies;
 /// The pause after a record, in which the subscriber's commit ends and its poll begins.
 const PAUSE: Duration = Duration::from_millis(20);
 const JOINING_AT_ONCE: usize = 16;
+const JOIN_ATTEMPTS: u32 = 3;
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct LoneArguments {
@@ -33,7 +34,7 @@ pub(super) struct LoneArguments {
 pub(super) struct IdleArguments {
     #[command(flatten)]
     load: LoadArguments,
-    /// Subscriptions, each with a connection of its own
+    /// Subscriptions, each with a connection of its own to the same node
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     callers: u32,
     /// The groups that they share
@@ -46,13 +47,19 @@ pub(super) struct IdleArguments {
 
 async fn wait_at_end(
     context: &Context<'_>,
-    number: u32,
     topic: &str,
     group: String,
 ) -> Result<BenchSubscription, Failure> {
     let topics = vec![topic.to_owned()];
     let first = wire::SubscribeRequest { group, topics, from_latest: true, ..Default::default() };
-    BenchApp::connect(context, number).await?.subscribe(first).await
+    let mut app = BenchApp::connect(context, 0).await?;
+    // So many joins at once can keep a disk busy for seconds.
+    for _ in 1..JOIN_ATTEMPTS {
+        if let Ok(subscription) = app.subscribe(first.clone()).await {
+            return Ok(subscription);
+        }
+    }
+    app.subscribe(first).await
 }
 
 pub(super) async fn lone(
@@ -60,7 +67,7 @@ pub(super) async fn lone(
     context: &Context<'_>,
 ) -> Result<Measured, Failure> {
     let load = Load::new(context.global.connect().await?, &arguments.load).await?;
-    let mut subscription = wait_at_end(context, 0, &load.topic, new_group()).await?;
+    let mut subscription = wait_at_end(context, &load.topic, new_group()).await?;
     let mut publisher = BenchApp::connect(context, 1).await?;
     let (from, mut latencies, mut read) = (Instant::now() + WARM_UP, Latencies::default(), 0_u64);
     for turn in 0.. {
@@ -90,7 +97,7 @@ pub(super) async fn idle(
     let load = Load::new(context.global.connect().await?, &arguments.load).await?;
     let (run, began) = (new_group(), Instant::now());
     let joins = (0..arguments.callers).map(|number| {
-        wait_at_end(context, number, &load.topic, format!("{run}-{}", number % arguments.groups))
+        wait_at_end(context, &load.topic, format!("{run}-{}", number % arguments.groups))
     });
     let mut all: Vec<_> = stream::iter(joins).buffered(JOINING_AT_ONCE).try_collect().await?;
     let joining = began.elapsed();
