@@ -10,6 +10,8 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use super::reading::EncoderError;
 use crate::error::{Error, ErrorCode};
 
+const BOOTSTRAP_ADVICE: &str = "; is the cluster running, and is --bootstrap HOST:PORT right?";
+
 /// The exit code of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
@@ -114,6 +116,11 @@ impl Failure {
         Self { message: format!("{done}, and then failed: {}", self.message), ..self }
     }
 
+    /// Returns the message without the advice to check the bootstrap address.
+    pub(super) fn cause(&self) -> &str {
+        self.message.strip_suffix(BOOTSTRAP_ADVICE).unwrap_or(&self.message)
+    }
+
     /// Returns the exit code for the process.
     #[must_use]
     pub fn exit(&self) -> Exit {
@@ -175,9 +182,7 @@ impl From<&Error> for Failure {
             Error::Timeout { what: "delivering a record", .. } => {
                 "; see what is missing with: waymark cluster health"
             }
-            _ if exit == Exit::Unreachable && error.server_error().is_none() => {
-                "; is the cluster running, and is --bootstrap HOST:PORT right?"
-            }
+            _ if exit == Exit::Unreachable && error.server_error().is_none() => BOOTSTRAP_ADVICE,
             _ => advice(error.code()),
         };
         Self::new(exit, format!("{error}{advice}"))

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
 
-use super::exit::Failure;
+use super::exit::{Exit, Failure};
 use crate::client::Client;
 use crate::producer::{Delay, Producer};
 
@@ -30,6 +30,14 @@ impl ReachArguments {
             client.relay_through_bootstrap().await?;
         }
         Ok(warn_unreachable(client.clone()))
+    }
+
+    /// Names the flag in the failure of a command that has reached its bootstrap address.
+    pub(super) fn explain(self, failure: Failure) -> Failure {
+        match failure.exit() == Exit::Unreachable && !self.relay {
+            true => Failure::new(Exit::Unreachable, format!("{}{RELAY_ADVICE}", failure.cause())),
+            false => failure,
+        }
     }
 }
 

@@ -36,7 +36,17 @@ pub(super) async fn run(
         return share::run(&arguments, group, context).await;
     }
     let (client, config) = context.global.connect_consumer(&arguments.settings()).await?;
-    let _warnings = arguments.reach.apply(&client).await?;
+    let reach = arguments.reach;
+    let _warnings = reach.apply(&client).await?;
+    consume(arguments, client, config, context).await.map_err(|failure| reach.explain(failure))
+}
+
+async fn consume(
+    arguments: ConsumeArguments,
+    client: crate::Client,
+    config: crate::ConsumerConfig,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
     if arguments.is_member() {
         return member::run(arguments, &client, config, context).await;
     }

@@ -85,7 +85,11 @@ impl Receiver {
     }
 
     pub(super) fn assign(&mut self, partitions: impl IntoIterator<Item = TopicPartition>) {
-        self.partitions = partitions.into_iter().collect();
+        let before = std::mem::replace(&mut self.partitions, partitions.into_iter().collect());
+        if before.is_empty() {
+            // A round without partitions has asked nobody.
+            self.unasked = None;
+        }
         self.obstacles.retain(|at, _| self.partitions.contains(at));
     }
 

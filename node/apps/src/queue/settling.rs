@@ -38,7 +38,10 @@ pub(crate) async fn settle(
     for (outcome, result) in store(caller, parsed(caller, outcomes)?, deadline).await {
         match result {
             Ok(()) => settled.confirmed.push(outcome.ack_id),
-            Err(failure) if failure.code == FailureCode::NotOwner => {
+            // A deleted topic must not hide the results of other jobs.
+            Err(failure)
+                if matches!(failure.code, FailureCode::NotOwner | FailureCode::TopicNotFound) =>
+            {
                 settled.unconfirmed.push(outcome.ack_id);
             }
             Err(failure) => return Err(failure),

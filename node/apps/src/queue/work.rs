@@ -29,6 +29,8 @@ use crate::retries::PATIENCE;
 
 /// The wait of each `Receive`, which may outlast the stream by so much.
 const RECEIVE_WAIT: Duration = Duration::from_secs(10);
+/// How long a partition without a leader delays the first message.
+const START_TIME: Duration = Duration::from_secs(3);
 /// A cancelled call looks like one whose caller has closed its side, until its responses end too.
 const CANCEL_NOTICE: Duration = Duration::from_millis(100);
 
@@ -89,6 +91,9 @@ struct WorkerStream {
     /// The results that the caller has yet to get.
     settled: v1::Settled,
     drain: Option<Drain>,
+    /// When the caller hears of its join at the latest. `None` until the group has answered.
+    announce_by: Option<Instant>,
+    has_announced: bool,
     /// The caller has died or hung, perhaps because of a job that it holds.
     has_failed: bool,
 }
@@ -107,6 +112,8 @@ impl WorkerStream {
             renewals: FuturesUnordered::new(),
             settled: v1::Settled::default(),
             drain: None,
+            announce_by: None,
+            has_announced: false,
             has_failed: false,
         }
     }
@@ -122,8 +129,12 @@ impl WorkerStream {
         loop {
             self.check_end()?;
             self.start_renewals();
+            if self.has_started() {
+                out.note_joined();
+            }
             let room = self.room();
-            let sends = self.unsent.is_some() || self.unreported() > 0 || out.is_keepalive_due();
+            let has_news = self.unsent.is_some() || self.unreported() > 0;
+            let sends = (has_news && out.has_joined()) || out.is_keepalive_due();
             let reads = self.settling + self.unreported() < MOST_OUTCOMES;
             let wake_at = self.next_due(out);
             tokio::select! {
@@ -132,7 +143,7 @@ impl WorkerStream {
                     let (partitions, pause) = assignment?;
                     self.receiver.assign(partitions);
                     heartbeat = self.member.heartbeat_after(pause);
-                    out.note_joined();
+                    self.announce_by.get_or_insert_with(|| Instant::now() + START_TIME);
                     self.unlock_unsent();
                 }
                 drain = &mut draining, if self.drain.is_none() => self.drain = Some(drain),
@@ -141,7 +152,7 @@ impl WorkerStream {
                 request = requests.message(), if reads => match request {
                     Ok(Some(request)) => self.note_request(request)?,
                     // A caller that closes at once still learns that the group refuses it.
-                    Ok(None) if !out.has_joined() => return heartbeat.await.map(drop),
+                    Ok(None) if self.announce_by.is_none() => return heartbeat.await.map(drop),
                     ended => return self.note_end(ended.err().as_ref(), out).await,
                 },
                 () = out.until_broken() => return self.note_end(None, out).await,
@@ -150,6 +161,14 @@ impl WorkerStream {
                 Some(()) = OptionFuture::from(wake_at.map(sleep_until)) => self.unlock_unsent(),
             }
         }
+    }
+
+    /// A new group begins at the end that each leader sees when it is first asked. The caller must
+    /// not hear that it has joined before that, or it would skip a job that it then publishes.
+    fn has_started(&self) -> bool {
+        let has_asked_all = self.receiver.has_asked_all() && self.receiver.obstacle().is_none();
+        let has_jobs = self.unsent.is_some();
+        self.announce_by.is_some_and(|due| has_asked_all || has_jobs || due <= Instant::now())
     }
 
     /// Jobs are locked only if they can be sent at once.
@@ -178,6 +197,7 @@ impl WorkerStream {
     fn next_due(&self, out: &DeliveryStream) -> Option<Instant> {
         let others = [
             out.next_keepalive(),
+            self.announce_by.filter(|_| !out.has_joined()),
             self.drain.as_ref().map(|drain| drain.until),
             self.unsent.as_ref().map(|unsent| Instant::now() + unsent.lock_time / 3),
         ];
@@ -265,6 +285,10 @@ impl WorkerStream {
     }
 
     async fn send(&mut self, out: &mut DeliveryStream) {
+        // The first message is empty.
+        if !std::mem::replace(&mut self.has_announced, true) {
+            return out.send(v1::Deliveries::default(), self.member.caller.lease()).await;
+        }
         let settled = (self.unreported() > 0).then(|| std::mem::take(&mut self.settled));
         let mut message = v1::Deliveries { settled, ..Default::default() };
         let mut memory = self.member.caller.lease();
@@ -312,6 +336,7 @@ impl WorkerStream {
             never = unlocking => never,
         };
         self.note_settled(settled);
+        self.has_announced = true;
         if self.unreported() > 0 && timeout(PATIENCE, out.until_room()).await.is_ok() {
             self.send(out).await;
         }

@@ -34,6 +34,8 @@ pub(super) struct AssignedPartition {
     phase: Phase,
     /// The offset at which reading goes on, while the reader does not have the partition.
     paused_at: i64,
+    /// When the coordinator last asked for it back.
+    revoked_at: Instant,
     /// The position that needs no commit.
     committed: Option<i64>,
     /// By offset, with the time of the delivery.
@@ -90,6 +92,14 @@ impl AssignedPartitions {
         firsts.min().copied()
     }
 
+    /// Returns since when a partition that must move has waited for acknowledgements.
+    pub(super) fn oldest_revocation(&self) -> Option<Instant> {
+        let waits = |own: &&AssignedPartition| {
+            own.phase == Phase::Revoked && !own.unacknowledged.is_empty()
+        };
+        self.partitions.values().filter(waits).map(|own| own.revoked_at).min()
+    }
+
     /// Notes a record that the reader has given. Returns its partition as it was before.
     pub(super) fn note_delivered<T>(
         &mut self,
@@ -136,6 +146,7 @@ impl AssignedPartitions {
                 (Phase::Reading | Phase::Starting, true) => {
                     own.paused_at = self.reader.remove(at).unwrap_or(own.paused_at);
                     own.phase = Phase::Revoked;
+                    own.revoked_at = Instant::now();
                 }
                 (Phase::Revoked, false) => own.resume(at, &mut self.reader),
                 _ => {}
@@ -159,6 +170,7 @@ impl AssignedPartitions {
             preceding: given.committed_offset,
             phase: Phase::Starting,
             paused_at: start,
+            revoked_at: Instant::now(),
             committed: at_end.is_none().then_some(start),
             unacknowledged: BTreeMap::new(),
         };

@@ -2,6 +2,7 @@
 //! while the caller stalls. However it ends, the member commits and leaves.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use tokio::time::{Instant, sleep_until};
@@ -28,6 +29,10 @@ use crate::opaque::{Opaque as _, RecordAck, id_bytes};
 use crate::partitions::topics_to_read;
 use crate::reading::{PartitionsReader, ResponseRoom};
 use crate::refusal::{invalid, unavailable, up_to};
+
+/// The group takes a partition away after 30 seconds, of which two pauses between heartbeats may
+/// pass unnoticed. Only the end of its stream makes a caller drop that partition's records.
+const HAND_OFF_TIME: Duration = Duration::from_secs(20);
 
 pub(crate) fn subscribe(
     caller: AppCaller,
@@ -154,7 +159,13 @@ impl SubscriberStream {
         {
             return Err(cause.clone());
         }
-        // Heartbeats wake the loop often enough for this.
+        // Heartbeats wake the loop often enough for these.
+        if self.assigned.oldest_revocation().is_some_and(|time| time + HAND_OFF_TIME <= now) {
+            return Err(unavailable(
+                "a partition must move, and its records were not acknowledged within 20 seconds, so \
+                 their group gets them again: choose a smaller window",
+            ));
+        }
         if self.assigned.oldest_delivery().is_some_and(|time| time + PROCESSING_TIME <= now) {
             return Err(unavailable(
                 "a record was not acknowledged within five minutes, so its group gets it again: \

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 use tonic::Status;
 use waymark_node_base::mutants;
 use waymark_node_broker::access::Operation;
-use waymark_node_grpc::{CallCondition, app_status};
-use waymark_proto::failure::Failure;
+use waymark_node_grpc::{CallCondition, app_status, from_wire};
+use waymark_proto::failure::{Failure, FailureCode, RetryClass};
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::v1;
 
@@ -38,12 +38,23 @@ pub(crate) async fn transact(
         let ticket = writer_ticket(caller, writer, answer.next).map_err(app_status)?;
         return Ok(v1::Ticket { ticket });
     }
-    let cause = answer.failure.map(|failure| failure.message).unwrap_or_default();
+    Err(aborted(from_wire(answer.failure.unwrap_or_default())))
+}
+
+/// A cause that the next attempt would meet too gets a final status, so that no program loops.
+fn aborted(mut failure: Failure) -> Status {
     // The rest of that message speaks of identities.
-    let cause = cause.split("; nothing is committed").next().unwrap_or_default();
-    Err(Status::aborted(format!(
-        "{cause}; nothing is committed: exchange the ticket as aborted_ticket, and subscribe again"
-    )))
+    let cause = failure.message.split("; nothing is committed").next().unwrap_or_default();
+    let said = format!("{cause}; nothing is committed: exchange the ticket as aborted_ticket");
+    let is_of_group = matches!(
+        failure.code,
+        FailureCode::ConditionFailed | FailureCode::GroupNotFound | FailureCode::CommitSeqBehind
+    );
+    if failure.code.retry() != RetryClass::Fix || is_of_group {
+        return Status::aborted(format!("{said}, and subscribe again"));
+    }
+    failure.message = format!("{said} once that is mended");
+    app_status(failure)
 }
 
 async fn write(
@@ -173,6 +184,16 @@ mod tests {
         let topic_id = id_bytes(TopicId([1; 16]));
         let group = "invoicing".to_owned();
         RecordAck { topic_id, offset, preceding, group, fencing_epoch: 4, ..RecordAck::default() }
+    }
+
+    #[test]
+    fn a_read_only_topic_ends_a_program_and_a_lost_partition_does_not() {
+        let status = |code| aborted(Failure::new(code, "why")).code();
+        assert_eq!(status(FailureCode::PolicyViolation), tonic::Code::FailedPrecondition);
+        for passing in [FailureCode::NotOwner, FailureCode::ConditionFailed, FailureCode::NoLeader]
+        {
+            assert_eq!(status(passing), tonic::Code::Aborted);
+        }
     }
 
     #[test]
