@@ -12,10 +12,10 @@ import pytest
 
 from .app import App, connect
 
-VARIABLES = ("BOOTSTRAP", "KAFKA_BOOTSTRAP", "REGISTRY_URL", "CONSOLE_URL", "HTTP_URL")
+VARIABLES = ("BOOTSTRAP", "KAFKA_BOOTSTRAP", "REGISTRY_URL", "CONSOLE_URL", "HTTP_URL", "PROFILE")
 MARK = "waymark-addresses"
 # `cat` ends with its input, so the cluster also goes if pytest is killed.
-HOLD = f"echo {MARK} " + " ".join(f'"$WAYMARK_{name}"' for name in VARIABLES) + "; exec cat"
+HOLD = f'echo "{MARK} ' + " ".join(f"$WAYMARK_{name}" for name in VARIABLES) + '"; exec cat'
 PATIENCE_SECONDS = 60
 
 
@@ -29,10 +29,12 @@ class Cluster:
     registry_url: str
     console_url: str
     http_url: str
+    # The administrator's profile with `--secure`, and otherwise empty.
+    profile: str
 
     def run(self, *arguments: str) -> str:
         """Runs a command against this cluster, such as `run("topic", "create", "orders")`, and returns its output."""
-        variables = {**os.environ, "WAYMARK_BOOTSTRAP": self.bootstrap, "WAYMARK_PROFILE": ""}
+        variables = {**os.environ, "WAYMARK_BOOTSTRAP": self.bootstrap, "WAYMARK_PROFILE": self.profile}
         command = [self.program, *arguments]
         ran = subprocess.run(command, env=variables, stdin=subprocess.DEVNULL, capture_output=True, text=True)
         if ran.returncode != 0:
@@ -56,9 +58,11 @@ def temporary_cluster(*options: str, program: str = "waymark") -> Iterator[Clust
             if line is None:
                 log.seek(0)
                 raise RuntimeError(f"`waymark dev --temporary` has started no cluster: {log.read()}")
-            yield Cluster(path, *line.rstrip("\n").split(" ")[1:])
+            yield Cluster(path, *line.rstrip("\n").split(" ", len(VARIABLES))[1:])
         finally:
             try:
+                # A forked child may keep the input open.
+                process.terminate()
                 process.communicate(timeout=PATIENCE_SECONDS)
             finally:
                 process.kill()
@@ -71,10 +75,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 @pytest.fixture
 def waymark_cluster(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
     """An empty cluster. Its addresses are also in the environment, where `waymark.connect()` finds them."""
-    monkeypatch.delenv("WAYMARK_PROFILE", raising=False)
     with temporary_cluster(program=pytestconfig.getoption("waymark_program")) as cluster:
         for name in VARIABLES:
             monkeypatch.setenv(f"WAYMARK_{name}", getattr(cluster, name.lower()))
+        monkeypatch.delenv("WAYMARK_PROFILE")
         yield cluster
 
 

@@ -43,8 +43,8 @@ pub(super) async fn run(
 
 async fn consume(
     arguments: ConsumeArguments,
-    client: crate::Client,
-    config: crate::ConsumerConfig,
+    client: Client,
+    config: ConsumerConfig,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
     if arguments.is_member() {

@@ -12,6 +12,7 @@ use waymark_proto::v1;
 use crate::opaque::id_bytes;
 use crate::partitions::{check_partitions, partition_in, topic_ref};
 use crate::reading::PartitionsReader;
+use crate::refusal::unavailable;
 
 /// What a member does with a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,9 +139,10 @@ impl AssignedPartitions {
         let mut before = std::mem::take(&mut self.partitions);
         for given in assignment.partitions {
             let Some(at) = partition_in(&given.topic_id, given.partition) else { continue };
-            let known = before.remove(&at).filter(|own| {
+            let is_kept = |own: &AssignedPartition| {
                 own.fencing_epoch == given.fencing_epoch && own.phase != Phase::Released
-            });
+            };
+            let known = before.get(&at).is_some_and(is_kept).then(|| before.remove(&at)).flatten();
             let mut own = known.unwrap_or_else(|| self.begin(at, given));
             match (own.phase, revoked.contains(&at)) {
                 (Phase::Reading | Phase::Starting, true) => {
@@ -153,11 +155,19 @@ impl AssignedPartitions {
             }
             self.partitions.insert(at, own);
         }
-        for at in before.into_keys() {
-            self.reader.remove(at);
+        for at in before.keys().filter(|at| !self.partitions.contains_key(at)) {
+            self.reader.remove(*at);
         }
         self.outstanding = self.partitions.values().map(|own| own.unacknowledged.len()).sum();
-        Ok(())
+        // Only the end of its stream makes a caller drop the records that it holds.
+        match before.values().find(|lost| !lost.unacknowledged.is_empty()) {
+            Some(lost) => Err(unavailable(format!(
+                "the group has reset or taken a partition of {}, of which this stream has \
+                 unacknowledged records: drop them, and subscribe again",
+                lost.topic
+            ))),
+            None => Ok(()),
+        }
     }
 
     fn begin(&mut self, at: TopicPartition, given: v1::AssignedPartition) -> AssignedPartition {

@@ -1,7 +1,7 @@
 //! The loop of a subscription. No step of it waits for the caller, so heartbeats and commits go on
 //! while the caller stalls. However it ends, the member commits and leaves.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -30,6 +30,8 @@ use crate::partitions::topics_to_read;
 use crate::reading::{PartitionsReader, ResponseRoom};
 use crate::refusal::{invalid, unavailable, up_to};
 
+/// A part of the largest window, so that the node encodes a message while the caller reads one.
+const RECORDS_AT_ONCE: usize = MOST_IN_WINDOW / 4;
 /// The group takes a partition away after 30 seconds, of which two pauses between heartbeats may
 /// pass unnoticed. Only the end of its stream makes a caller drop that partition's records.
 const HAND_OFF_TIME: Duration = Duration::from_secs(20);
@@ -221,16 +223,19 @@ impl SubscriberStream {
             let _turn = self.caller.delegate.codec_turn().await;
             // The node may have stood still since the loop has looked.
             self.member.check_session()?;
-            let room = ResponseRoom { records: self.room(), bytes: lease.plan(0, RESPONSE_BYTES) };
+            let records_at_once = self.room().min(RECORDS_AT_ONCE);
+            let room =
+                ResponseRoom { records: records_at_once, bytes: lease.plan(0, RESPONSE_BYTES) };
             let taken = self.assigned.reader.take(room)?;
+            records.reserve_exact(taken.len());
             records.extend(taken.into_iter().filter_map(|(at, record)| self.delivery(at, record)));
             if records.is_empty() {
                 return Ok(());
             }
         }
         // A slow caller could otherwise read on for long after it has lost the right.
-        for topic in BTreeSet::from_iter(records.iter().map(|delivery| &delivery.topic)) {
-            self.caller.guard().check(Operation::Read, Resource::topic(topic))?;
+        for run in records.chunk_by(|one, next| one.topic == next.topic) {
+            self.caller.guard().check(Operation::Read, Resource::topic(&run[0].topic))?;
         }
         out.send(v1::Deliveries { records, ..Default::default() }, lease).await;
         Ok(())

@@ -113,7 +113,10 @@ impl PlannedBatch {
                 "record {position} takes {size} bytes, and max.message.bytes of {name} is {limit}: \
                  send less, or raise that setting"
             ),
-            _ => format!("max.message.bytes of {name} has been lowered: get a new ticket"),
+            _ => format!(
+                "max.message.bytes of {name} has been lowered: get a new ticket. If this is a \
+                 retry, an earlier attempt may have stored the records"
+            ),
         };
         Err(Failure::new(FailureCode::BatchTooLarge, why))
     }

@@ -84,6 +84,13 @@ fn a_topic_that_would_lose_records_in_either_order_is_refused() {
 }
 
 #[test]
+fn a_topic_stays_read_only_unless_the_file_says_otherwise() {
+    let fenced = "[topics.a]\nread.only = true";
+    assert!(titles(&planned(fenced, "[topics.a]")).is_empty());
+    assert_eq!(titles(&planned(fenced, "[topics.a]\nread.only = false")), ["topic \"a\""]);
+}
+
+#[test]
 fn a_shorter_default_names_the_topics_that_follow_it_even_if_the_file_lacks_them() {
     let present = "[topics.a]\n[topics.b]\nretention.ms = 9";
     let plan = planned(present, "[topic-defaults]\nretention.ms = 5\n[topics.new]");

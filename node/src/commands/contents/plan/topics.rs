@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::error::Error;
 
 use waymark_node::state::topic_config::{KeySet, TopicConfig, TopicConfigError};
+use waymark_proto::mirror::READ_ONLY_KEY;
 
 use super::super::model::{
     EntryName, EntryValues, FileSection, PARTITIONS, REPLICATION, as_defaults, topic_settings,
@@ -51,9 +52,9 @@ impl Planner<'_> {
         let name = EntryName::Topic(topic.to_owned());
         let before = self.present.entries.get(&name);
         let mut changes = differences(before, values);
-        // These two have a default only at the creation.
+        // Two have a default only at the creation. A routine apply must not lift a switch's fence.
         changes.retain(|ValueChange { key, to, .. }| {
-            to.is_some() || ![PARTITIONS, REPLICATION].contains(&key.as_str())
+            to.is_some() || ![PARTITIONS, REPLICATION, READ_ONLY_KEY].contains(&key.as_str())
         });
         let mut after = values.clone();
         let replicas = before.and_then(|before| before.get(REPLICATION));
