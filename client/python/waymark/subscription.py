@@ -48,7 +48,7 @@ class Batch(tuple[Delivery, ...]):
             outputs = topic
         else:
             # A forgotten output must not consume the batch.
-            raise TypeError("transact takes a topic and a list of records, which may be empty, or a dictionary of lists")
+            raise TypeError("transact takes a topic and a list of records, which may be empty, or lists by topic")
         encoded = ((name, record) for name, output in outputs.items() for record in encode_all(output))
         return self._transact([apps_pb2.TopicRecord(topic=name, record=record) for name, record in encoded])
 

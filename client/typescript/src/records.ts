@@ -63,10 +63,10 @@ export function encode(given: Writable): LogRecord {
 
 /** Refuses other objects, such as a promise, which would look empty. */
 export function entriesOf<Value>(named: ByName<Value>): [string, Value][] {
-  if (named instanceof Map) return [...named];
+  if (named instanceof Map) return [...(named as ReadonlyMap<string, Value>)];
   const kind = Object.prototype.toString.call(named);
   if (kind !== '[object Object]') throw new TypeError(`expected a plain object or a Map, not ${kind}`);
-  return Object.entries(named);
+  return Object.entries(named as Record<string, Value>);
 }
 
 export function decode({ topic, partition, record = create(LogRecordSchema) }: Delivery): Message {
