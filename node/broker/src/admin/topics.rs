@@ -182,6 +182,9 @@ pub trait TopicAdmin: Send + Sync + Debug + 'static {
     ) -> Result<Topic, Failure>;
 
     /// Returns the cluster's defaults for the settings of topics, from the local catalog.
+    ///
+    /// # Errors
+    /// If this node has no catalog yet.
     fn topic_defaults(&self) -> Result<TopicDefaults, Failure>;
 
     /// Changes those defaults, and waits until every partition has them. `None` restores the

@@ -90,6 +90,12 @@ pub(super) async fn lone(
     Ok(measured([("read", json!(read)), ("end_to_end_ms", in_words(&latencies))]))
 }
 
+async fn read_until_failure(subscription: &mut BenchSubscription) -> Result<(), Failure> {
+    loop {
+        subscription.next_records().await?;
+    }
+}
+
 pub(super) async fn idle(
     arguments: IdleArguments,
     context: &Context<'_>,
@@ -102,13 +108,7 @@ pub(super) async fn idle(
     let mut all: Vec<_> = stream::iter(joins).buffered(JOINING_AT_ONCE).try_collect().await?;
     let joining = began.elapsed();
     print_note!("all {} subscriptions have joined", all.len());
-    let reading = all.iter_mut().map(|subscription| async move {
-        loop {
-            if let Err(failure) = subscription.next_records().await {
-                return Err::<(), _>(failure);
-            }
-        }
-    });
+    let reading = all.iter_mut().map(read_until_failure);
     if let Ok(ended) = timeout(seconds(arguments.secs), try_join_all(reading)).await {
         ended?;
     }
