@@ -195,7 +195,7 @@ fn help_of_every_command_ends_with_the_exit_codes() {
     }
     let mut leaves = 0;
     walk(&mut CommandLine::command(), "", &mut leaves);
-    assert_eq!(leaves, 57);
+    assert_eq!(leaves, 62);
 }
 
 #[test]
@@ -211,13 +211,13 @@ fn the_list_of_commands_stays_as_it_is() {
     assert_eq!(
         names,
         [
-            "topic create|list|describe|alter|delete|delete-records|erase",
+            "topic create|list|describe|alter|defaults|delete|delete-records|erase",
             "produce ",
             "consume ",
             "offsets list|show|commit",
             "group list|describe|members|lag|reset|undo|explain|history|delete|delete-offsets|seek|remove-member|watch|alter|redrive|failed|give-up",
             "cluster describe|health|verify|info|transfer|upgrade|history|bucket|drain|undrain|remove|replace|add|resize|replication|balance|moves|cancel|declare-lost",
-            "bench throughput|latency|rate|read|commit|rebalance|failover|disk",
+            "bench throughput|latency|rate|read|commit|rebalance|failover|disk|apps",
         ]
     );
 }

@@ -15,7 +15,7 @@ async fn the_commands_of_the_guide_do_what_it_says() {
     guide.run("create logs");
     guide.run("create ledger");
     guide.run_to_exit("--set", 1);
-    assert!(!cluster.run("export").contains("topic-defaults"), "an unconfirmed change was made");
+    assert!(!cluster.run("export").contains("max.message.bytes"), "an unconfirmed change was made");
     guide.run("--accept-loss");
     guide.run("--unset");
     guide.assert_finished();

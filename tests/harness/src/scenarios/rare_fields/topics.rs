@@ -103,7 +103,9 @@ pub(super) async fn compact(caller: &mut FieldCaller, topic: &TopicRef) -> Check
     let describe = v1!(DescribeCompactionRequest { topic: topic.clone() });
     let before = caller.ask::<v1::DescribeCompactionResponse>(&describe).await?.partitions;
     same(&before.len(), &0, "a topic has a backlog without being compacted")?;
-    let (erasure_id, timeout_ms) = (caller.draw(1..i32::MAX), caller.draw(1..200));
+    let erasure_id = caller.draw(1..i32::MAX);
+    // Less than a round trip would never reach a quorum.
+    let timeout_ms = caller.draw(100..200);
     let erase = v1! { EraseKeyRequest {
         topic: topic.clone(), partition: 1, key: "nobody", erasure_id: erasure_id, timeout_ms: timeout_ms,
     } };
