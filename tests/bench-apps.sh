@@ -22,10 +22,9 @@ idle_streams() {
     bench apps idle --bootstrap "127.0.0.1:$port" --groups "$1" --secs 45 > "$folder/idle" &
     local holder=$!
     until grep -qs . "$folder/idle"; do sleep 1; done
-    say < "$folder/idle"
     sleep 20
     idle_cost | say "1,000 streams in $1 groups:"
-    wait $holder
+    wait $holder || say < "$folder/idle"
     stop
 }
 
