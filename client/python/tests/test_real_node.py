@@ -141,3 +141,36 @@ def test_a_cluster_that_cannot_start_says_why(pytestconfig: pytest.Config) -> No
     program = pytestconfig.getoption("waymark_program")
     with pytest.raises(RuntimeError, match="--misspelt"), temporary_cluster("--misspelt", program=program):
         pass
+
+
+def test_a_new_queue_gets_a_job_that_is_published_right_after_its_join(waymark_app: waymark.App) -> None:
+    for number in range(5):
+        with waymark_app.work("jobs", group=f"workers-{number}", idle_seconds=30) as jobs:
+            waymark_app.publish("jobs", value=str(number))
+            assert [job.value for _, job in zip("1", jobs, strict=False)] == [str(number).encode()]
+
+
+def test_a_transaction_to_a_read_only_topic_raises(waymark_cluster: Cluster, waymark_app: waymark.App) -> None:
+    waymark_cluster.run("topic", "create", "invoices", "--config", "read.only=true")
+    waymark_app.publish("orders", value="tea")
+    with waymark_app.subscribe("orders", group="invoicing", writer="invoicing-1") as orders:
+        batch = next(orders.batches())
+        with pytest.raises(waymark.WaymarkError, match="FAILED_PRECONDITION"):
+            batch.transact("invoices", ["x"])
+
+
+def test_a_reset_drops_the_records_that_wait_in_the_program(waymark_cluster: Cluster, waymark_app: waymark.App) -> None:
+    waymark_cluster.run("topic", "create", "orders", "--partitions", "1")
+    waymark_app.publish("orders", ["old"] * 500)
+    with waymark_app.subscribe("orders", group="billing", window=500, idle_seconds=30) as orders:
+        deliveries = iter(orders)
+        next(deliveries).ack()
+        waymark_cluster.run("group", "reset", "billing", "--to", "latest")
+        waymark_app.publish("orders", value="new")
+        for handled, order in enumerate(deliveries):
+            order.ack()
+            if order.value == b"new":
+                break
+            assert handled < 400
+            time.sleep(0.1)
+        assert order.value == b"new"
