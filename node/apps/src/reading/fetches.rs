@@ -18,9 +18,6 @@ use crate::retries::PATIENCE;
 
 /// The records that a call without a lease may return.
 pub(crate) const IDLE_BYTES: usize = 16 << 10;
-/// A leader reads one batch more than fits into its response. From this size on that costs more
-/// than a call for each batch.
-pub(super) const LARGE_BATCH_BYTES: usize = RESPONSE_BYTES / 4;
 /// The bytes of a response beside its batches, and those for each of its partitions.
 const ENVELOPE_BYTES: usize = 1 << 10;
 const PARTITION_BYTES: usize = 128;
@@ -41,8 +38,6 @@ pub(super) struct PlannedFetch {
     pub(super) outlook: Outlook,
     /// The memory that one of the next batches is known to need.
     pub(super) needed_bytes: usize,
-    /// Each partition that is behind has large batches.
-    pub(super) takes_one_batch: bool,
 }
 
 impl PlannedFetch {
@@ -59,7 +54,6 @@ impl PlannedFetch {
         };
         let positions: Vec<_> = self.positions.iter().map(position).collect();
         let Self { outlook, needed_bytes, .. } = *self;
-        let takes_one_batch = self.takes_one_batch && outlook == Outlook::Behind;
         let caller = caller.clone();
         async move {
             let wait = Duration::from_millis(match outlook {
@@ -75,8 +69,7 @@ impl PlannedFetch {
             let request = v1::FetchRequest {
                 positions,
                 max_wait_ms: Some(on_wire(wait.as_millis())),
-                // The first batch is always whole.
-                max_bytes: if takes_one_batch { 1 } else { on_wire(bytes.min(RESPONSE_BYTES)) },
+                max_bytes: on_wire(bytes.min(RESPONSE_BYTES)),
                 max_message_bytes: on_wire(bytes + envelope),
                 ..Default::default()
             };

@@ -10,13 +10,12 @@ use futures::future::OptionFuture;
 use tokio::time::{Instant, sleep_until};
 use waymark_node_budget::Lease;
 use waymark_proto::batch::PlainRecord;
-use waymark_proto::batch::header::ReceivedBatch;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicPartition};
 use waymark_proto::v1;
 
 use super::fetched::{FetchedPartition, FetchedRecords, ResponseRoom, TakeEnd};
-use super::fetches::{IDLE_BYTES, LARGE_BATCH_BYTES, Outlook, PlannedFetch};
+use super::fetches::{IDLE_BYTES, Outlook, PlannedFetch};
 use crate::caller::{AppCaller, Calling};
 use crate::partitions::by_leader;
 use crate::refusal::{checked, is_retriable};
@@ -31,7 +30,6 @@ struct ReadPosition {
     offset: i64,
     outlook: Outlook,
     needed_bytes: usize,
-    has_large_batches: bool,
     /// Whether a response waits with its records.
     is_fetched: bool,
     /// Why its last fetch has failed, and when the next may begin.
@@ -71,14 +69,8 @@ impl PartitionsReader {
     pub(crate) fn add(&mut self, at: TopicPartition, offset: i64) {
         self.remove(at);
         let outlook = Outlook::Behind;
-        let position = ReadPosition {
-            offset,
-            outlook,
-            needed_bytes: 0,
-            has_large_batches: false,
-            is_fetched: false,
-            obstacle: None,
-        };
+        let position =
+            ReadPosition { offset, outlook, needed_bytes: 0, is_fetched: false, obstacle: None };
         self.positions.insert(at, position);
     }
 
@@ -219,17 +211,11 @@ impl PartitionsReader {
     }
 
     fn plan(&self, partitions: Vec<TopicPartition>) -> PlannedFetch {
-        let mut planned = PlannedFetch {
-            positions: Vec::new(),
-            outlook: Outlook::Idle,
-            needed_bytes: 0,
-            takes_one_batch: true,
-        };
+        let mut planned =
+            PlannedFetch { positions: Vec::new(), outlook: Outlook::Idle, needed_bytes: 0 };
         for at in partitions {
             let position = &self.positions[&at];
             planned.positions.push((at, position.offset));
-            planned.takes_one_batch &=
-                position.has_large_batches || position.outlook != Outlook::Behind;
             planned.outlook = planned.outlook.max(position.outlook);
             planned.needed_bytes = planned.needed_bytes.max(position.needed_bytes);
         }
@@ -297,8 +283,6 @@ impl ReadPosition {
             }
             return Ok(None);
         }
-        let first = ReceivedBatch::split_from(&mut data.batches.clone(), false);
-        self.has_large_batches = first.is_ok_and(|batch| batch.whole.len() >= LARGE_BATCH_BYTES);
         self.is_fetched = true;
         Ok(Some(FetchedPartition { at, batches: data.batches, next_offset }))
     }
