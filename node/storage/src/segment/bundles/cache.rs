@@ -143,16 +143,25 @@ impl ChunkCache {
         (self.capacity / 2 / (others + 1) / self.room_of(chunk).max(1)).max(1)
     }
 
+    /// A read may need two chunks at once, such as records and the list of their aborted
+    /// transactions. They would evict each other for ever, so none counts for more than half.
     fn room_of(&self, chunk: &Chunk) -> usize {
-        (chunk.bytes as usize).clamp(self.capacity / MOST_ENTRIES, self.capacity)
+        let parts = if mutants::planted!("large-chunk-takes-the-cache") { 1 } else { 2 };
+        (chunk.bytes as usize).clamp(self.capacity / MOST_ENTRIES, self.capacity / parts)
+    }
+
+    /// Returns the partition, the offset and the room of each chunk that awaits its reader.
+    pub(super) fn kept(&self) -> Vec<(i32, i64, usize)> {
+        let now = Instant::now();
+        let kept = self.slots.iter().filter(|(_, slot)| slot.is_kept(now));
+        kept.map(|(key, slot)| (key.at.partition.0, key.offset, slot.room)).collect()
     }
 
     pub(super) fn has(&self, key: ChunkKey) -> bool {
         self.slots.contains_key(&key)
     }
 
-    /// Makes room for a chunk that it lacks. Returns `false` if too much must stay. A chunk that is
-    /// larger than the whole cache gets all of it.
+    /// Makes room for a chunk that it lacks. Returns `false` if too much must stay.
     pub(super) fn reserve(&mut self, key: ChunkKey, chunk: &Chunk, need: Need, id: u64) -> bool {
         let now = Instant::now();
         let room = self.room_of(chunk);
@@ -329,6 +338,15 @@ mod tests {
         assert!(!load(&mut cache, 40, Need::Now), "the bundle is the same");
         cache.release_replaced(ChunkKey { generation: 1, ..key(15) });
         assert!(load(&mut cache, 40, Need::Now) && !cache.has(key(10)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_chunk_that_exceeds_the_cache_leaves_room_for_another() {
+        mutants::holds_unless("large-chunk-takes-the-cache", || {
+            let mut cache = cache();
+            let large = Chunk { bytes: 9_000, next_offset: 10, ..Chunk::default() };
+            cache.reserve(key(0), &large, Need::Now, 1) && load(&mut cache, 10, Need::Now)
+        });
     }
 
     #[tokio::test(start_paused = true)]

@@ -167,8 +167,14 @@ impl BundleStore {
                     if !memory.is_wanted(ChunkKey { offset, ..key }) {
                         return Ok(());
                     }
+                    tracing::debug!(
+                        partition = %folder.at,
+                        offset,
+                        bytes = chunk.bytes,
+                        kept = ?memory.chunks.kept(),
+                        "a download waits for room"
+                    );
                 }
-                tracing::debug!(partition = %folder.at, offset, "a download waits for room");
                 let _ = timeout(ROOM_CHECK, room).await;
             }
         }
