@@ -94,7 +94,7 @@ impl Header {
         seal(batch);
     }
 
-    fn read(batch: &[u8]) -> Self {
+    pub(super) fn read(batch: &[u8]) -> Self {
         let mut fields = &batch[field::ATTRIBUTES.start..HEADER_LEN];
         Self {
             attributes: fields.get_i16(),

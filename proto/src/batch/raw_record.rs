@@ -27,6 +27,7 @@ pub struct RawRecord<'a> {
 
 impl<'a> RawRecord<'a> {
     /// Returns its value.
+    #[inline]
     #[must_use]
     pub fn value(&self) -> Option<&'a [u8]> {
         let mut fields = UnreadFields(self.content);
@@ -47,14 +48,25 @@ impl<'a> RawRecord<'a> {
         last
     }
 
-    /// Returns the keys of its headers.
-    pub(super) fn header_keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    /// Returns the keys and values of its headers.
+    #[inline]
+    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
         let mut fields = UnreadFields(self.content);
         let count = fields.bytes().and_then(|_key| fields.bytes()).and_then(|_| fields.number());
-        (0..count.unwrap_or(0)).map_while(move |_| {
-            let key = fields.bytes().ok()?;
-            fields.bytes().ok().and(key)
-        })
+        (0..count.unwrap_or(0))
+            .map_while(move |_| Some((fields.bytes().ok()??, fields.bytes().ok()?)))
+    }
+
+    /// Returns the keys of its headers.
+    pub(super) fn header_keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        self.headers().map(|(key, _)| key)
+    }
+
+    /// Returns the bytes of its key, its value and its headers, with their lengths.
+    #[inline]
+    #[must_use]
+    pub fn content_bytes(&self) -> usize {
+        self.content.len()
     }
 
     /// Returns the producer's timestamp, given the base timestamp of the record's batch.
