@@ -1,11 +1,14 @@
 //! Reads the JSON of requests. An unknown field is refused: it may have asked for a guarantee.
 //! No type nests itself, so a deep document fails at its first unexpected bracket.
 
+use std::marker::PhantomData;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, Deserializer, Error as _, SeqAccess, Visitor};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{DeserializeOwned, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use waymark_proto::failure::Failure;
 use waymark_proto::v1;
 use waymark_proto::v1::ticket_request::Purpose;
@@ -75,6 +78,29 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for BoundedList<T> {
     }
 }
 
+/// A struct that must be written as an object, where serde would also take a list of its fields.
+struct Object<T>(T);
+
+struct ObjectVisitor<T>(PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for ObjectVisitor<T> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an object, such as {\"value\":\"tea\"}")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<T, A::Error> {
+        T::deserialize(MapAccessDeserializer::new(fields))
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(ObjectVisitor(PhantomData)).map(Self)
+    }
+}
+
 fn bytes_of(
     field: &str,
     text: Option<String>,
@@ -102,7 +128,7 @@ struct SentHeader {
 }
 
 #[derive(Deserialize, Default)]
-#[serde(default, deny_unknown_fields, expecting = "a record, such as {\"value\":\"tea\"}")]
+#[serde(default, deny_unknown_fields)]
 struct JsonRecord {
     topic: Option<String>,
     key: Option<String>,
@@ -158,14 +184,14 @@ pub(super) struct JsonPublish {
     topic: String,
     ticket: String,
     retry: bool,
-    records: BoundedList<JsonRecord>,
+    records: BoundedList<Object<JsonRecord>>,
 }
 
 impl JsonRequest for JsonPublish {
     type Message = v1::PublishRequest;
 
     fn message(self) -> Result<Self::Message, Failure> {
-        let record = |record: JsonRecord| match record.converted()? {
+        let record = |Object(record): Object<JsonRecord>| match record.converted()? {
             (None, record) => Ok(record),
             _ => Err(invalid("name the topic beside records, and not in a record")),
         };
@@ -183,7 +209,7 @@ impl JsonRequest for JsonPublish {
 #[serde(default, deny_unknown_fields)]
 pub(super) struct JsonTransact {
     ticket: String,
-    records: BoundedList<JsonRecord>,
+    records: BoundedList<Object<JsonRecord>>,
     consumed: BoundedList<String>,
 }
 
@@ -191,7 +217,7 @@ impl JsonRequest for JsonTransact {
     type Message = v1::TransactRequest;
 
     fn message(self) -> Result<Self::Message, Failure> {
-        let record = |record: JsonRecord| {
+        let record = |Object(record): Object<JsonRecord>| {
             let (topic, record) = record.converted()?;
             Ok(v1::TopicRecord { topic: topic.unwrap_or_default(), record: Some(record) })
         };
@@ -295,6 +321,7 @@ mod tests {
             (r#"{"ticket":null}"#, "invalid type: null"),
             (r#"{"records":[{"value":{"a":1}}]}"#, "expected a string"),
             (r#"{"records":["tea"]}"#, "such as {\"value\":\"tea\"}"),
+            (r#"{"records":[[]]}"#, "expected an object"),
             (r#"{"records":[{"key":"a","key_base64":"YQ=="}]}"#, "not both"),
             (r#"["orders"]"#, "one JSON object"),
         ] {

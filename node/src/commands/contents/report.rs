@@ -30,7 +30,7 @@ pub(in crate::commands) struct ApplyReport {
     /// The number of steps that are done.
     pub(super) done: usize,
     pub(super) end: ApplyEnd,
-    pub(super) warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
     /// The flags without which some step is not made.
     pub(super) missing_flags: Vec<&'static str>,
     pub(super) is_dry_run: bool,

@@ -82,7 +82,10 @@ impl DevCluster {
         let client = members::client(self.local.addresses(), self.admin.as_deref()).await?;
         let report = apply_contents(&client, contents, &ApplyOptions::default()).await?;
         match report.failure() {
-            None if report.exit() == Exit::Done => Ok(()),
+            None if report.exit() == Exit::Done => {
+                report.warnings.iter().for_each(|warning| print_note!("warning: {warning}"));
+                Ok(())
+            }
             None => Err(report.text().into()),
             Some(failure) => {
                 let cure = "start without --apply, and use `waymark apply`, which has more options";
