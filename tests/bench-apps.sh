@@ -19,10 +19,10 @@ idle_streams() {
     start
     "$waymark" topic create bench --partitions 12 > /dev/null
     idle_cost | say "no streams:"
-    bench apps idle --bootstrap "127.0.0.1:$port" --groups "$1" --secs 45 > "$folder/idle" &
+    bench apps idle --bootstrap "127.0.0.1:$port" --groups "$1" --secs 30 > "$folder/idle" &
     local holder=$!
     until grep -qs . "$folder/idle"; do sleep 1; done
-    sleep 20
+    sleep 6
     idle_cost | say "1,000 streams in $1 groups:"
     wait $holder || say < "$folder/idle"
     stop

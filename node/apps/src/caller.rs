@@ -13,7 +13,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::NodeId;
 use waymark_proto::v1;
 
-use crate::opaque::{ClusterTag, Opaque};
+use crate::opaque::{ClusterTag, Opaque, OpaqueCodec};
 use crate::refusal::unavailable;
 use crate::stats::HttpOutcomes;
 use crate::streams::{StreamPermit, Streams};
@@ -105,6 +105,10 @@ impl AppCaller {
 
     pub(crate) fn parse<T: Opaque>(&self, text: &str) -> Result<T, Failure> {
         T::parse(text, self.cluster)
+    }
+
+    pub(crate) fn codec(&self) -> OpaqueCodec {
+        OpaqueCodec::new(self.cluster)
     }
 
     /// Calls a method that finds its leader by itself.

@@ -1,6 +1,7 @@
 //! What the streams of `Subscribe` and `Work` have in common: their start, the signs of life, the
 //! time to drain, and their last status. Knows no group.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -8,13 +9,13 @@ use futures::future::{BoxFuture, OptionFuture};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Status, Streaming};
 use waymark_node_budget::Lease;
-use waymark_node_grpc::{MessageSender, app_status};
+use waymark_node_grpc::{MessageBuffer, MessageSender, app_status};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
 
 use crate::caller::AppCaller;
 use crate::refusal::{invalid, node_stops, unavailable};
-use crate::streams::StreamPermit;
+use crate::streams::{StreamPermit, Streams};
 
 /// The most unacknowledged records of a stream.
 pub(crate) const MOST_IN_WINDOW: usize = 1_000;
@@ -32,6 +33,7 @@ pub(crate) struct DeliveryStream {
     out: MessageSender,
     /// `None` until the member has joined.
     keepalive_at: Option<Instant>,
+    streams: Arc<Streams>,
 }
 
 /// A stream that delivers no more, and ends once the caller has acknowledged everything.
@@ -59,7 +61,8 @@ impl DeliveryStream {
         }
         let permit = caller.admit_stream()?;
         tokio::spawn(async move {
-            let mut stream = Self { out, keepalive_at: None };
+            let streams = Arc::clone(&caller.streams);
+            let mut stream = Self { out, keepalive_at: None, streams };
             let outcome = match first_message(&caller, &mut requests).await {
                 Ok(first) => {
                     serve(StreamStart { caller, first, requests, permit }, &mut stream).await
@@ -104,8 +107,13 @@ impl DeliveryStream {
     }
 
     pub(crate) async fn send(&mut self, message: v1::Deliveries, lease: Lease) {
-        self.keepalive_at = Some(Instant::now() + KEEPALIVE);
+        self.keepalive_at = Some(self.streams.end_of_pause(KEEPALIVE));
         let _or_it_has_broken = self.out.send(message, lease).await;
+    }
+
+    pub(crate) async fn send_buffer(&mut self, deliveries: MessageBuffer, lease: Lease) {
+        self.keepalive_at = Some(self.streams.end_of_pause(KEEPALIVE));
+        let _or_it_has_broken = self.out.send_buffer(deliveries, lease).await;
     }
 }
 

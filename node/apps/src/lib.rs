@@ -7,6 +7,7 @@
 //! | `refusal`, `retries` | the messages of bad requests; the pauses between attempts |
 //! | `opaque` | tickets, ack ids and cursors |
 //! | `stats` | the counters of the HTTP listener |
+//! | `idle_polls` | the long polls that idle readers share |
 //! | `streams` | the limit on streams and waiting calls, and their drain |
 //! | `caller`, `partitions` | the calls that are made for a caller; its topics and their leaders |
 //! | `delivery_stream` | what the streams of `Subscribe` and `Work` have in common |
@@ -22,6 +23,7 @@ mod delivery_stream;
 mod fuzz;
 mod grpc;
 mod http;
+mod idle_polls;
 mod opaque;
 mod partitions;
 mod queue;

@@ -32,29 +32,13 @@ pub(crate) trait Opaque: Message + Default {
     const CURE: &str;
 
     fn text(&self, cluster: ClusterTag) -> String {
-        let mut bytes = Vec::with_capacity(self.encoded_len() + 8);
-        bytes.extend(cluster.0);
-        // A vector grows as needed, so encoding cannot fail.
-        let _ = self.encode(&mut bytes);
-        bytes.extend(checksum(Self::PREFIX, &bytes));
-        let mut text = String::with_capacity(Self::PREFIX.len() + bytes.len().div_ceil(3) * 4);
-        text.push_str(Self::PREFIX);
-        URL_SAFE_NO_PAD.encode_string(bytes, &mut text);
+        let mut text = String::new();
+        OpaqueCodec::new(cluster).write(self, &mut text);
         text
     }
 
     fn parse(text: &str, cluster: ClusterTag) -> Result<Self, Failure> {
-        let (name, cure) = (Self::NAME, Self::CURE);
-        let encoded = text.strip_prefix(Self::PREFIX).ok_or_else(|| match text.is_empty() {
-            true => invalid(format!("the {name} is missing: {cure}")),
-            false => invalid(format!("this is no {name}, or one of a later release: {cure}")),
-        })?;
-        let (tag, message) = unsealed(Self::PREFIX, encoded).ok_or_else(Self::damaged)?;
-        if tag != cluster {
-            let why = format!("the {name} belongs to another cluster: {cure}");
-            return Err(Failure::new(FailureCode::ClusterMismatch, why));
-        }
-        Self::decode(message).map_err(|_| Self::damaged())
+        OpaqueCodec::new(cluster).parse(text)
     }
 
     fn damaged() -> Failure {
@@ -71,16 +55,56 @@ pub(crate) trait Opaque: Message + Default {
     }
 }
 
-fn checksum(prefix: &str, bytes: &[u8]) -> [u8; 4] {
-    crc32c::crc32c_append(crc32c::crc32c(prefix.as_bytes()), bytes).to_be_bytes()
+/// Writes and reads many strings with one buffer, because a stream does both for each record.
+#[derive(Debug)]
+pub(crate) struct OpaqueCodec {
+    cluster: ClusterTag,
+    /// The prefix, which the checksum covers too, and what follows it.
+    bytes: Vec<u8>,
 }
 
-fn unsealed(prefix: &str, encoded: &str) -> Option<(ClusterTag, Bytes)> {
-    let encoded = Some(encoded).filter(|encoded| encoded.len() <= LONGEST_TEXT)?;
-    let bytes = Bytes::from(URL_SAFE_NO_PAD.decode(encoded).ok()?);
-    let (content, sum) = bytes.split_last_chunk()?;
-    let (tag, message) = content.split_first_chunk()?;
-    (checksum(prefix, content) == *sum).then(|| (ClusterTag(*tag), bytes.slice_ref(message)))
+impl OpaqueCodec {
+    pub(crate) fn new(cluster: ClusterTag) -> Self {
+        Self { cluster, bytes: Vec::new() }
+    }
+
+    /// Replaces `text` by the string of `opaque`.
+    pub(crate) fn write<T: Opaque>(&mut self, opaque: &T, text: &mut String) {
+        self.bytes.clear();
+        self.bytes.extend_from_slice(T::PREFIX.as_bytes());
+        self.bytes.extend_from_slice(&self.cluster.0);
+        // A vector grows as needed, so encoding cannot fail.
+        let _ = opaque.encode(&mut self.bytes);
+        let sum = crc32c::crc32c(&self.bytes).to_be_bytes();
+        self.bytes.extend_from_slice(&sum);
+        text.clear();
+        text.push_str(T::PREFIX);
+        URL_SAFE_NO_PAD.encode_string(&self.bytes[T::PREFIX.len()..], text);
+    }
+
+    pub(crate) fn parse<T: Opaque>(&mut self, text: &str) -> Result<T, Failure> {
+        let (name, cure, cluster) = (T::NAME, T::CURE, self.cluster);
+        let encoded = text.strip_prefix(T::PREFIX).ok_or_else(|| match text.is_empty() {
+            true => invalid(format!("the {name} is missing: {cure}")),
+            false => invalid(format!("this is no {name}, or one of a later release: {cure}")),
+        })?;
+        let (tag, message) = self.unsealed(T::PREFIX, encoded).ok_or_else(T::damaged)?;
+        if tag != cluster {
+            let why = format!("the {name} belongs to another cluster: {cure}");
+            return Err(Failure::new(FailureCode::ClusterMismatch, why));
+        }
+        T::decode(message).map_err(|_| T::damaged())
+    }
+
+    fn unsealed(&mut self, prefix: &str, encoded: &str) -> Option<(ClusterTag, &[u8])> {
+        let encoded = Some(encoded).filter(|encoded| encoded.len() <= LONGEST_TEXT)?;
+        self.bytes.clear();
+        self.bytes.extend_from_slice(prefix.as_bytes());
+        URL_SAFE_NO_PAD.decode_vec(encoded, &mut self.bytes).ok()?;
+        let (content, sum) = self.bytes.split_last_chunk()?;
+        let (tag, message) = content.get(prefix.len()..)?.split_first_chunk()?;
+        (crc32c::crc32c(content).to_be_bytes() == *sum).then_some((ClusterTag(*tag), message))
+    }
 }
 
 pub(crate) fn id_bytes(topic: TopicId) -> Bytes {
@@ -149,8 +173,15 @@ pub(crate) struct RecordAck {
     pub(crate) preceding: Option<i64>,
 }
 
+impl RecordAck {
+    pub(crate) fn is_atomic(&self) -> bool {
+        !self.group.is_empty()
+    }
+}
+
 impl Opaque for RecordAck {
-    const PREFIX: &str = "r1.";
+    /// As protobuf, its first byte has no wire type, so the count of a request's entries skips it.
+    const PREFIX: &str = "g1.";
     const NAME: &str = "ack id of a subscription";
     const CURE: &str = "subscribe again to get the record anew";
 }

@@ -5,19 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use waymark_node_broker::access::Login;
 use waymark_node_config::AppsSection;
 use waymark_proto::failure::{Failure, FailureCode};
 
+use crate::idle_polls::IdlePolls;
 use crate::retries::PATIENCE;
+
+/// The distance between the moments at which idle streams act.
+const TIMER_STEP: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(crate) struct Streams {
+    started_at: Instant,
     most: usize,
     counts: Mutex<StreamCounts>,
+    pub(crate) idle_polls: IdlePolls,
     /// How long a stream that must end waits for acknowledgements.
     pub(crate) drain_time: Duration,
     pub(crate) stopping: CancellationToken,
@@ -53,8 +59,10 @@ pub(crate) struct StreamPermit {
 impl Streams {
     pub(crate) fn new(settings: &AppsSection, stopping: CancellationToken) -> Self {
         Self {
+            started_at: Instant::now(),
             most: settings.max_streams as usize,
             counts: Mutex::default(),
+            idle_polls: IdlePolls::default(),
             drain_time: settings.drain,
             stopping,
             members: TaskTracker::new(),
@@ -87,6 +95,15 @@ impl Streams {
         Ok(StreamPermit { streams: Arc::clone(self), principal })
     }
 
+    /// Returns when a long pause ends, which may be a little earlier than asked. The calls of many
+    /// idle streams then share their wake-ups and system calls.
+    pub(crate) fn end_of_pause(&self, pause: Duration) -> Instant {
+        let end = Instant::now() + pause;
+        let past_step = (end - self.started_at).as_nanos() % TIMER_STEP.as_nanos();
+        let early = u64::try_from(past_step).ok().filter(|_| pause >= TIMER_STEP * 20);
+        end - Duration::from_nanos(early.unwrap_or(0))
+    }
+
     pub(crate) fn usage(&self) -> StreamUsage {
         let counts = self.counts.lock();
         StreamUsage { open: counts.total, most: self.most, refused: counts.refused }
@@ -116,6 +133,15 @@ impl Drop for StreamPermit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn long_pauses_end_together_and_short_ones_on_time() {
+        let streams = Streams::new(&AppsSection::default(), CancellationToken::new());
+        let start = Instant::now();
+        let ends = [3_010, 3_040, 3_060, 110]
+            .map(|ms| (streams.end_of_pause(Duration::from_millis(ms)) - start).as_millis());
+        assert_eq!(ends, [3_000, 3_000, 3_050, 110]);
+    }
 
     #[test]
     fn a_user_gets_half_of_the_streams_and_an_ended_one_makes_room() {

@@ -125,7 +125,7 @@ use waymark_proto::v1::topic_service_server::TopicServiceServer;
 use waymark_proto::v1::transaction_service_server::TransactionServiceServer;
 
 pub use self::authentication::ClientPolicy;
-pub use self::budget::{CountRequests, GrpcSocket, MessageSender, response_stream};
+pub use self::budget::{CountRequests, GrpcSocket, MessageBuffer, MessageSender, response_stream};
 use self::call::CallContext;
 pub use self::convert::records::{log_record, next_batch, plain, unreadable};
 pub use self::middleware::Answering;

@@ -61,7 +61,7 @@ impl ShareMember {
             rack: String::new(),
         };
         let caller = self.caller.clone();
-        let due = Instant::now() + pause;
+        let due = caller.streams.end_of_pause(pause);
         async move {
             sleep_until(due).await;
             let deadline = Instant::now() + PATIENCE;

@@ -7,13 +7,14 @@ use bytes::Bytes;
 use waymark_node_base::mutants;
 use waymark_node_budget::Lease;
 use waymark_node_grpc::unreadable;
-use waymark_proto::batch::header::ReceivedBatch;
-use waymark_proto::batch::{self, PlainRecord};
+use waymark_proto::batch::{BadBatch, BatchRecords, RawRecord};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{NodeId, TopicPartition};
 
 /// The bytes of a delivery beside its record: numbers, the topic and the ack id.
 const DELIVERY_BYTES: usize = 160;
+/// The bytes of a header beside its content, as a generated type.
+const HEADER_BYTES: usize = 64;
 
 /// What still fits into a message to the caller.
 #[derive(Debug, Clone, Copy)]
@@ -22,10 +23,21 @@ pub(crate) struct ResponseRoom {
     pub(crate) bytes: usize,
 }
 
+/// Consecutive records of one partition.
+#[derive(Debug)]
+pub(crate) struct PartitionRecords {
+    pub(crate) at: TopicPartition,
+    pub(crate) records: BatchRecords,
+    /// About what they take in a message.
+    pub(crate) delivery_bytes: usize,
+}
+
 #[derive(Debug)]
 pub(super) struct FetchedPartition {
     pub(super) at: TopicPartition,
-    pub(super) batches: Bytes,
+    pub(super) batches: VecDeque<Bytes>,
+    /// Whether this node's store has verified them.
+    pub(super) is_verified: bool,
     /// The offset after them.
     pub(super) next_offset: i64,
 }
@@ -35,7 +47,7 @@ pub(super) struct FetchedRecords {
     pub(super) leader: NodeId,
     partitions: VecDeque<FetchedPartition>,
     /// The rest of a batch of the first partition.
-    decoded: VecDeque<PlainRecord>,
+    decoded: BatchRecords,
     stored_bytes: usize,
     lease: Lease,
 }
@@ -52,12 +64,24 @@ pub(super) enum TakeEnd {
     Unreadable(Failure),
 }
 
-fn content_bytes(record: &PlainRecord) -> usize {
-    let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    let of_header = |(key, value): &(Bytes, _)| size_of::<[Bytes; 2]>() + key.len() + length(value);
-    length(&record.key)
-        + length(&record.value)
-        + record.headers.iter().map(of_header).sum::<usize>()
+impl From<BadBatch> for TakeEnd {
+    fn from(error: BadBatch) -> Self {
+        Self::Unreadable(unreadable(&error))
+    }
+}
+
+impl ResponseRoom {
+    /// Takes the room for a record, and returns its bytes, if it fits. A message's first one does.
+    fn take(&mut self, record: &RawRecord<'_>, is_first: bool) -> Option<usize> {
+        let size =
+            record.content_bytes() + record.headers().count() * HEADER_BYTES + DELIVERY_BYTES;
+        if self.records == 0 || (size > self.bytes && !is_first) {
+            return None;
+        }
+        self.records -= 1;
+        self.bytes = self.bytes.saturating_sub(size);
+        Some(size)
+    }
 }
 
 impl FetchedRecords {
@@ -68,9 +92,10 @@ impl FetchedRecords {
         mut lease: Lease,
         needed_bytes: usize,
     ) -> Self {
-        let stored_bytes: usize = partitions.iter().map(|fetched| fetched.batches.len()).sum();
+        let pieces = partitions.iter().flat_map(|fetched| &fetched.batches);
+        let stored_bytes: usize = pieces.map(Bytes::len).sum();
         lease.set(stored_bytes + needed_bytes.min(lease.bytes()));
-        Self { leader, partitions, decoded: VecDeque::new(), stored_bytes, lease }
+        Self { leader, partitions, decoded: BatchRecords::default(), stored_bytes, lease }
     }
 
     pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
@@ -79,7 +104,7 @@ impl FetchedRecords {
 
     pub(super) fn remove(&mut self, at: TopicPartition) {
         if self.partitions().next() == Some(at) {
-            self.decoded = VecDeque::new();
+            self.decoded = BatchRecords::default();
         }
         self.partitions.retain(|fetched| fetched.at != at);
     }
@@ -89,57 +114,62 @@ impl FetchedRecords {
         &mut self,
         offset: &mut i64,
         room: &mut ResponseRoom,
-        taken: &mut Vec<(TopicPartition, PlainRecord)>,
+        taken: &mut Vec<PartitionRecords>,
     ) -> TakeEnd {
         while let Some(first) = self.partitions.front() {
-            let at = first.at;
-            if self.decoded.is_empty() && first.batches.is_empty() {
-                return TakeEnd::Finished(first.next_offset);
-            }
-            let size = self.decoded.front().map_or(0, content_bytes) + DELIVERY_BYTES;
-            if room.records == 0 || (size > room.bytes && !taken.is_empty()) {
-                break;
-            }
-            match self.decoded.pop_front() {
-                Some(record) if record.offset < *offset => {}
-                Some(record) => {
-                    *offset = record.offset.saturating_add(1);
-                    room.records -= 1;
-                    room.bytes = room.bytes.saturating_sub(size);
-                    taken.push((at, record));
-                }
-                None => {
-                    if let Err(end) = self.decode_next() {
-                        return end;
-                    }
-                }
+            let step = match (self.decoded.is_empty(), first.batches.is_empty()) {
+                (true, true) => return TakeEnd::Finished(first.next_offset),
+                _ if room.records == 0 => break,
+                (true, false) => self.decode_next(),
+                (false, _) => self.take_decoded(first.at, offset, room, taken),
+            };
+            if let Err(end) = step {
+                return end;
             }
         }
         TakeEnd::NoRoom
     }
 
+    fn take_decoded(
+        &mut self,
+        at: TopicPartition,
+        offset: &mut i64,
+        room: &mut ResponseRoom,
+        taken: &mut Vec<PartitionRecords>,
+    ) -> Result<(), TakeEnd> {
+        if !self.decoded.split_while(|record| record.offset < *offset)?.is_empty() {
+            return Ok(());
+        }
+        let mut delivery_bytes = 0;
+        let records = self.decoded.split_while(|record| {
+            let is_first = taken.is_empty() && delivery_bytes == 0;
+            // A producer may have put the records of its batch out of order.
+            let size = (record.offset >= *offset).then(|| room.take(record, is_first)).flatten();
+            size.inspect(|size| {
+                delivery_bytes += size;
+                *offset = record.offset.saturating_add(1);
+            })
+            .is_some()
+        })?;
+        if records.is_empty() {
+            return Err(TakeEnd::NoRoom);
+        }
+        taken.push(PartitionRecords { at, records, delivery_bytes });
+        Ok(())
+    }
+
+    /// After a failure the response is of no further use.
     fn decode_next(&mut self) -> Result<(), TakeEnd> {
         let Some(first) = self.partitions.front_mut() else { return Ok(()) };
-        let failed = |error| TakeEnd::Unreadable(unreadable(&error));
-        let mut rest = first.batches.clone();
-        let stored = ReceivedBatch::split_from(&mut rest, false).map_err(failed)?;
-        let is_compressed = stored.is_compressed();
-        let records = batch::decode(stored.whole).map_err(failed)?;
-        // The records of a plain batch point into the response.
-        let own_bytes = |record: &PlainRecord| match is_compressed {
-            true => content_bytes(record),
-            false => size_of_val(&record.headers[..]),
-        };
-        let bytes = size_of_val(&records[..]) + records.iter().map(own_bytes).sum::<usize>();
-        let total = self.stored_bytes + bytes;
+        let records = BatchRecords::split_from(&mut first.batches, !first.is_verified)?;
+        let total = self.stored_bytes + records.decompressed_bytes();
         let has_memory = total <= self.lease.bytes()
             || mutants::planted!("decoding-takes-no-lease")
             || self.lease.try_resize(total);
         if !has_memory {
-            return Err(TakeEnd::NoMemory(bytes));
+            return Err(TakeEnd::NoMemory(records.decompressed_bytes()));
         }
-        first.batches = rest;
-        self.decoded = records.into();
+        self.decoded = records;
         Ok(())
     }
 }
@@ -147,23 +177,23 @@ impl FetchedRecords {
 #[cfg(test)]
 mod tests {
     use waymark_node_budget::{Account, Pool};
-    use waymark_proto::batch::Compression;
+    use waymark_proto::batch::{self, Compression, PlainRecord};
 
     use super::*;
 
     /// Returns a response with one small batch of ten records, which decode to `bytes` each.
     fn fetched(lease: Lease, bytes: usize, needed_bytes: usize) -> FetchedRecords {
         let record = PlainRecord { value: Some(vec![7; bytes].into()), ..PlainRecord::default() };
-        let batches = batch::encode(&vec![record; 10], Compression::Zstd, None).unwrap();
-        let partition =
-            FetchedPartition { at: TopicPartition::default(), batches, next_offset: 12 };
+        let batches = [batch::encode(&vec![record; 10], Compression::Zstd, None).unwrap()].into();
+        let at = TopicPartition::default();
+        let partition = FetchedPartition { at, batches, is_verified: false, next_offset: 12 };
         FetchedRecords::new(NodeId(1), [partition].into(), lease, needed_bytes)
     }
 
     fn take(fetched: &mut FetchedRecords, offset: &mut i64, bytes: usize) -> (usize, TakeEnd) {
         let mut taken = Vec::new();
         let end = fetched.take(offset, &mut ResponseRoom { records: 5, bytes }, &mut taken);
-        (taken.len(), end)
+        (taken.iter().map(|run| run.records.len()).sum(), end)
     }
 
     #[tokio::test]

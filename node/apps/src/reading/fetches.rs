@@ -1,18 +1,20 @@
 //! One fetch at a leader. A fetch that may wait long has no memory, and so takes only a few bytes.
 //! One that is likely to find more leases them first.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use futures::FutureExt as _;
+use bytes::Bytes;
 use tokio::time::{Instant, timeout};
 use waymark_node_budget::{Lease, RECORDS_WAIT};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicPartition};
 use waymark_proto::v1;
 
-use crate::caller::{AppCaller, Calling};
+use crate::caller::AppCaller;
 use crate::delivery_stream::RESPONSE_BYTES;
 use crate::opaque::id_bytes;
+use crate::partitions::by_leader;
 use crate::refusal::{checked, on_wire};
 use crate::retries::PATIENCE;
 
@@ -32,53 +34,86 @@ pub(super) enum Outlook {
 }
 
 /// A fetch that is not sent yet.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct PlannedFetch {
+    pub(super) leader: NodeId,
     pub(super) positions: Vec<(TopicPartition, i64)>,
     pub(super) outlook: Outlook,
     /// The memory that one of the next batches is known to need.
     pub(super) needed_bytes: usize,
 }
 
+/// What a fetch has found at one position.
+#[derive(Debug)]
+pub(super) struct PositionData {
+    pub(super) batches: VecDeque<Bytes>,
+    pub(super) next_offset: Option<i64>,
+    pub(super) last_stable_offset: i64,
+}
+
+#[derive(Debug)]
+pub(super) struct FetchAnswer {
+    /// Each with the index of its position.
+    pub(super) entries: Vec<(usize, Result<PositionData, Failure>)>,
+    pub(super) lease: Lease,
+    /// Whether this node's replicas have given it, and not the leader.
+    pub(super) is_local: bool,
+}
+
+fn entry(data: v1::CursorData) -> (usize, Result<PositionData, Failure>) {
+    let v1::CursorData { cursor, batches, next_offset, last_stable_offset, failure, .. } = data;
+    let batches = Some(batches).into_iter().filter(|bytes| !bytes.is_empty()).collect();
+    let data = PositionData { batches, next_offset, last_stable_offset };
+    (usize::try_from(cursor).unwrap_or(usize::MAX), checked(failure).map(|()| data))
+}
+
 impl PlannedFetch {
-    pub(super) fn send(
-        &self,
-        caller: &AppCaller,
-        leader: NodeId,
-    ) -> Calling<(Vec<v1::CursorData>, Lease)> {
+    pub(super) async fn send(&self, caller: &AppCaller) -> Result<FetchAnswer, Failure> {
         let position = |(at, offset): &(TopicPartition, i64)| v1::FetchPosition {
             topic_id: id_bytes(at.topic),
             partition: Some(at.partition.0),
             offset: Some(*offset),
             ..Default::default()
         };
-        let positions: Vec<_> = self.positions.iter().map(position).collect();
-        let Self { outlook, needed_bytes, .. } = *self;
-        let caller = caller.clone();
-        async move {
-            let wait = Duration::from_millis(match outlook {
-                Outlook::Idle => 30_000,
-                Outlook::Flowing => 100,
-                Outlook::Behind => 0,
-            });
-            let (bytes, lease) = match outlook {
-                Outlook::Idle => (IDLE_BYTES, caller.lease()),
-                _ => leased(&caller, needed_bytes).await?,
-            };
-            let envelope = ENVELOPE_BYTES + positions.len() * PARTITION_BYTES;
-            let request = v1::FetchRequest {
-                positions,
-                max_wait_ms: Some(on_wire(wait.as_millis())),
-                max_bytes: on_wire(bytes.min(RESPONSE_BYTES)),
-                max_message_bytes: on_wire(bytes + envelope),
-                ..Default::default()
-            };
-            // Records in a bucket take longer than an election.
-            let deadline = Instant::now() + wait + PATIENCE * 2;
-            let answer = caller.call_at(leader, &request, deadline).await?;
-            checked(answer.failure).map(|()| (answer.data, lease))
-        }
-        .boxed()
+        let wait = Duration::from_millis(match self.outlook {
+            Outlook::Idle => 30_000,
+            Outlook::Flowing => 100,
+            Outlook::Behind => 0,
+        });
+        let (bytes, lease) = match self.outlook {
+            Outlook::Idle => (IDLE_BYTES, caller.lease()),
+            _ => leased(caller, self.needed_bytes).await?,
+        };
+        let envelope = ENVELOPE_BYTES + self.positions.len() * PARTITION_BYTES;
+        let request = v1::FetchRequest {
+            positions: self.positions.iter().map(position).collect(),
+            max_wait_ms: Some(on_wire(wait.as_millis())),
+            max_bytes: on_wire(bytes.min(RESPONSE_BYTES)),
+            max_message_bytes: on_wire(bytes + envelope),
+            ..Default::default()
+        };
+        // Records in a bucket take longer than an election.
+        let deadline = Instant::now() + wait + PATIENCE * 2;
+        let answer = caller.call_at(self.leader, &request, deadline).await?;
+        checked(answer.failure)?;
+        let entries = answer.data.into_iter().map(entry).collect();
+        Ok(FetchAnswer { entries, lease, is_local: false })
+    }
+
+    pub(super) fn has_current_leader(&self, caller: &AppCaller) -> bool {
+        by_leader(caller, self.positions.iter().map(|(at, _)| *at)).keys().eq([&self.leader])
+    }
+
+    /// Returns whether an answer leaves every position as it was.
+    pub(super) fn finds_nothing_in(&self, answer: &FetchAnswer) -> bool {
+        answer.entries.iter().all(|(index, data)| {
+            let asked = self.positions.get(*index).map(|(_, offset)| *offset);
+            data.as_ref().is_ok_and(|data| {
+                data.batches.is_empty()
+                    && data.next_offset.or(asked) == asked
+                    && Some(data.last_stable_offset) <= asked
+            })
+        })
     }
 }
 

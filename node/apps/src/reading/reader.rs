@@ -4,25 +4,33 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::task::Poll;
+use std::time::Duration;
 
+use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::OptionFuture;
 use tokio::time::{Instant, sleep_until};
-use waymark_node_budget::Lease;
-use waymark_proto::batch::PlainRecord;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicPartition};
-use waymark_proto::v1;
 
-use super::fetched::{FetchedPartition, FetchedRecords, ResponseRoom, TakeEnd};
-use super::fetches::{IDLE_BYTES, Outlook, PlannedFetch};
+use super::fetched::{FetchedPartition, FetchedRecords, PartitionRecords, ResponseRoom, TakeEnd};
+use super::fetches::{FetchAnswer, IDLE_BYTES, Outlook, PlannedFetch, PositionData};
+use super::replicas::read_replicas;
+use super::waiting::wait_for_records;
 use crate::caller::{AppCaller, Calling};
 use crate::partitions::by_leader;
-use crate::refusal::{checked, is_retriable};
+use crate::refusal::is_retriable;
 use crate::retries::next_attempt;
 
-type FetchAnswer = (Vec<v1::CursorData>, Lease);
-type FetchOutcome = Result<FetchAnswer, Failure>;
+/// After this node's replicas have failed to serve a leader's partitions, it serves them for so long.
+const REPLICA_PAUSE: Duration = Duration::from_secs(30);
+
+/// A fetch in flight.
+struct SentFetch {
+    planned: PlannedFetch,
+    tries_replicas: bool,
+    calling: Calling<FetchAnswer>,
+}
 
 #[derive(Debug)]
 struct ReadPosition {
@@ -30,6 +38,8 @@ struct ReadPosition {
     offset: i64,
     outlook: Outlook,
     needed_bytes: usize,
+    /// Whether its last answer has named records beyond its own.
+    has_backlog: bool,
     /// Whether a response waits with its records.
     is_fetched: bool,
     /// Why its last fetch has failed, and when the next may begin.
@@ -39,7 +49,10 @@ struct ReadPosition {
 pub(crate) struct PartitionsReader {
     caller: AppCaller,
     positions: BTreeMap<TopicPartition, ReadPosition>,
-    fetches: BTreeMap<NodeId, (PlannedFetch, Calling<FetchAnswer>)>,
+    fetches: BTreeMap<NodeId, SentFetch>,
+    uses_replicas: bool,
+    /// By leader: until when this node's replicas are not asked for its partitions.
+    replica_pauses: BTreeMap<NodeId, Instant>,
     responses: VecDeque<FetchedRecords>,
     /// Whether a partition may lack its fetch.
     is_changed: bool,
@@ -59,18 +72,31 @@ impl PartitionsReader {
             caller,
             positions: BTreeMap::new(),
             fetches: BTreeMap::new(),
+            uses_replicas: false,
+            replica_pauses: BTreeMap::new(),
             responses: VecDeque::new(),
             is_changed: false,
             retry_at: None,
         }
     }
 
+    /// Reads backlogs from this node's replicas, whose ends may lag a moment behind the leaders'.
+    pub(crate) fn using_replicas(self) -> Self {
+        Self { uses_replicas: true, ..self }
+    }
+
     /// An offset outside of the log stands for its start.
     pub(crate) fn add(&mut self, at: TopicPartition, offset: i64) {
         self.remove(at);
         let outlook = Outlook::Behind;
-        let position =
-            ReadPosition { offset, outlook, needed_bytes: 0, is_fetched: false, obstacle: None };
+        let position = ReadPosition {
+            offset,
+            outlook,
+            needed_bytes: 0,
+            has_backlog: false,
+            is_fetched: false,
+            obstacle: None,
+        };
         self.positions.insert(at, position);
     }
 
@@ -131,7 +157,7 @@ impl PartitionsReader {
     pub(crate) fn take(
         &mut self,
         mut room: ResponseRoom,
-    ) -> Result<Vec<(TopicPartition, PlainRecord)>, Failure> {
+    ) -> Result<Vec<PartitionRecords>, Failure> {
         let mut taken = Vec::new();
         while let Some(mut response) = self.responses.pop_front() {
             let first = response.partitions().next();
@@ -150,10 +176,17 @@ impl PartitionsReader {
                 }
                 TakeEnd::NoMemory(bytes) => {
                     position.needed_bytes = position.needed_bytes.max(bytes);
+                    // Only a fetch at the leader waits for that memory.
+                    self.pause_replicas(response.leader);
                     self.fetch_again(&response);
                 }
                 TakeEnd::Unreadable(failure) if taken.is_empty() => return Err(failure),
-                TakeEnd::NoRoom | TakeEnd::Unreadable(_) => {
+                TakeEnd::Unreadable(_) => {
+                    // The failure comes again once the records before it are delivered.
+                    self.fetch_again(&response);
+                    break;
+                }
+                TakeEnd::NoRoom => {
                     self.responses.push_front(response);
                     break;
                 }
@@ -169,8 +202,8 @@ impl PartitionsReader {
         }
         let fetches = &mut self.fetches;
         let ended = poll_fn(|cx| {
-            let mut polled = fetches.iter_mut().map(|(leader, (_, calling))| {
-                calling.poll_unpin(cx).map(|outcome| (*leader, outcome))
+            let mut polled = fetches.iter_mut().map(|(leader, sent)| {
+                sent.calling.poll_unpin(cx).map(|outcome| (*leader, outcome))
             });
             polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
         });
@@ -196,23 +229,22 @@ impl PartitionsReader {
             .iter()
             .filter(|(_, position)| !position.is_fetched && due(position) <= now);
         for (leader, partitions) in by_leader(&self.caller, free.map(|(at, _)| *at)) {
-            let mut planned = self.plan(partitions);
-            let is_covered = self.fetches.get(&leader).is_some_and(|(sent, _)| {
-                let sent: BTreeMap<_, _> = sent.positions.iter().copied().collect();
+            let mut planned = self.plan(leader, partitions);
+            let is_covered = self.fetches.get(&leader).is_some_and(|sent| {
+                let sent: BTreeMap<_, _> = sent.planned.positions.iter().copied().collect();
                 planned.positions.iter().all(|(at, offset)| sent.get(at) == Some(offset))
             });
             if !is_covered && !self.has_response_of(leader) {
                 self.turn += 1;
                 rotate(&mut planned.positions, self.turn);
-                let calling = planned.send(&self.caller, leader);
-                self.fetches.insert(leader, (planned, calling));
+                self.send(planned);
             }
         }
     }
 
-    fn plan(&self, partitions: Vec<TopicPartition>) -> PlannedFetch {
+    fn plan(&self, leader: NodeId, partitions: Vec<TopicPartition>) -> PlannedFetch {
         let mut planned =
-            PlannedFetch { positions: Vec::new(), outlook: Outlook::Idle, needed_bytes: 0 };
+            PlannedFetch { leader, positions: Vec::new(), outlook: Outlook::Idle, needed_bytes: 0 };
         for at in partitions {
             let position = &self.positions[&at];
             planned.positions.push((at, position.offset));
@@ -222,58 +254,85 @@ impl PartitionsReader {
         planned
     }
 
-    fn note_outcome(&mut self, leader: NodeId, outcome: FetchOutcome) -> Result<(), Failure> {
-        let Some((sent, _)) = self.fetches.remove(&leader) else { return Ok(()) };
-        let (answers, lease): (Vec<_>, _) = match outcome {
-            Ok((data, lease)) => {
-                (data.into_iter().map(|data| (data.cursor, Ok(data))).collect(), lease)
+    fn send(&mut self, planned: PlannedFetch) {
+        self.replica_pauses.retain(|_, until| Instant::now() < *until);
+        let tries_replicas = self.uses_replicas
+            && !self.replica_pauses.contains_key(&planned.leader)
+            && planned.positions.iter().any(|(at, _)| self.positions[at].has_backlog);
+        let (caller, fetch) = (self.caller.clone(), planned.clone());
+        let calling = match planned.outlook {
+            Outlook::Idle => async move { wait_for_records(&caller, &fetch).await }.boxed(),
+            _ if tries_replicas => async move {
+                match read_replicas(&caller, &fetch).await {
+                    Some(answer) => Ok(answer),
+                    None => fetch.send(&caller).await,
+                }
             }
-            Err(failure) => {
-                let failed =
-                    (0..).zip(&sent.positions).map(|(cursor, _)| (cursor, Err(failure.clone())));
-                (failed.collect(), self.caller.lease())
-            }
+            .boxed(),
+            _ => async move { fetch.send(&caller).await }.boxed(),
         };
+        self.fetches.insert(planned.leader, SentFetch { planned, tries_replicas, calling });
+    }
+
+    fn pause_replicas(&mut self, leader: NodeId) {
+        self.replica_pauses.insert(leader, Instant::now() + REPLICA_PAUSE);
+    }
+
+    fn note_outcome(
+        &mut self,
+        leader: NodeId,
+        outcome: Result<FetchAnswer, Failure>,
+    ) -> Result<(), Failure> {
+        let Some(sent) = self.fetches.remove(&leader) else { return Ok(()) };
+        let PlannedFetch { positions: asked, needed_bytes, .. } = sent.planned;
+        let FetchAnswer { entries, lease, is_local } = outcome.unwrap_or_else(|failure| {
+            let entries = (0..asked.len()).map(|index| (index, Err(failure.clone()))).collect();
+            FetchAnswer { entries, lease: self.caller.lease(), is_local: false }
+        });
+        if sent.tries_replicas && !is_local {
+            self.pause_replicas(leader);
+        }
         let mut partitions = VecDeque::new();
-        for (cursor, answer) in answers {
-            let asked = usize::try_from(cursor).ok().and_then(|index| sent.positions.get(index));
+        for (index, answer) in entries {
             // The partition may have been removed or moved, or another leader has answered.
-            if let Some((at, offset)) = asked
-                && let Some(position) = self.positions.get_mut(at)
-                && position.offset == *offset
+            if let Some(&(at, offset)) = asked.get(index)
+                && let Some(position) = self.positions.get_mut(&at)
+                && position.offset == offset
                 && !position.is_fetched
+                && let Some((batches, next_offset)) = position.note_answer(answer)?
             {
-                partitions.extend(position.note_answer(*at, answer)?);
+                partitions.push_back(FetchedPartition {
+                    at,
+                    batches,
+                    is_verified: is_local,
+                    next_offset,
+                });
             }
         }
         if !partitions.is_empty() {
-            self.responses.push_back(FetchedRecords::new(
-                leader,
-                partitions,
-                lease,
-                sent.needed_bytes,
-            ));
+            self.responses.push_back(FetchedRecords::new(leader, partitions, lease, needed_bytes));
         }
         Ok(())
     }
 }
 
 impl ReadPosition {
+    /// Returns the batches of an answer that has some, and the offset after them.
     fn note_answer(
         &mut self,
-        at: TopicPartition,
-        answer: Result<v1::CursorData, Failure>,
-    ) -> Result<Option<FetchedPartition>, Failure> {
+        answer: Result<PositionData, Failure>,
+    ) -> Result<Option<(VecDeque<Bytes>, i64)>, Failure> {
         self.obstacle = None;
         self.outlook = Outlook::Behind;
-        let data = answer.and_then(|mut data| checked(data.failure.take()).map(|()| data));
-        let data = match data {
+        self.has_backlog = false;
+        let data = match answer {
             Ok(data) => data,
             Err(failure) => return self.note_failure(failure).map(|()| None),
         };
         let next_offset = data.next_offset.unwrap_or(self.offset);
-        if next_offset >= data.last_stable_offset {
-            let is_flowing = data.batches.len() > IDLE_BYTES / 2;
+        self.has_backlog = next_offset < data.last_stable_offset;
+        if !self.has_backlog {
+            let is_flowing = data.batches.iter().map(Bytes::len).sum::<usize>() > IDLE_BYTES / 2;
             self.outlook = if is_flowing { Outlook::Flowing } else { Outlook::Idle };
         }
         if data.batches.is_empty() {
@@ -284,7 +343,7 @@ impl ReadPosition {
             return Ok(None);
         }
         self.is_fetched = true;
-        Ok(Some(FetchedPartition { at, batches: data.batches, next_offset }))
+        Ok(Some((data.batches, next_offset)))
     }
 
     fn note_failure(&mut self, failure: Failure) -> Result<(), Failure> {

@@ -1,6 +1,7 @@
 //! Reads all partitions of a topic from a cursor on. An empty answer says that each of them was at
 //! its end, so a partition that cannot be read fails the call.
 
+use std::iter::repeat;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
@@ -132,7 +133,8 @@ impl TopicReader {
         self.reader.shuffle_responses();
         let bytes = self.caller.lease().plan(0, RESPONSE_BYTES);
         let taken = self.reader.take(ResponseRoom { records: self.max_records, bytes })?;
-        let deliveries = taken.into_iter().map(|(at, record)| v1::Delivery {
+        let records = taken.iter().flat_map(|run| repeat(run.at).zip(run.records.plain()));
+        let deliveries = records.map(|(at, record)| v1::Delivery {
             topic: self.topic.name.clone(),
             partition: at.partition.0,
             record: Some(log_record(record)),

@@ -9,6 +9,7 @@ use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::v1;
 
+use super::unacknowledged::Unacknowledged;
 use crate::opaque::id_bytes;
 use crate::partitions::{check_partitions, partition_in, topic_ref};
 use crate::reading::PartitionsReader;
@@ -39,8 +40,7 @@ pub(super) struct AssignedPartition {
     revoked_at: Instant,
     /// The position that needs no commit.
     committed: Option<i64>,
-    /// By offset, with the time of the delivery.
-    unacknowledged: BTreeMap<i64, Instant>,
+    unacknowledged: Unacknowledged,
 }
 
 /// An offset to commit.
@@ -89,8 +89,8 @@ impl AssignedPartitions {
 
     /// Returns the time of the oldest delivery that is unacknowledged.
     pub(super) fn oldest_delivery(&self) -> Option<Instant> {
-        let firsts = self.partitions.values().filter_map(|own| own.unacknowledged.values().next());
-        firsts.min().copied()
+        let firsts = self.partitions.values().filter_map(|own| own.unacknowledged.first());
+        firsts.map(|(_, delivered_at)| delivered_at).min()
     }
 
     /// Returns since when a partition that must move has waited for acknowledgements.
@@ -101,19 +101,18 @@ impl AssignedPartitions {
         self.partitions.values().filter(waits).map(|own| own.revoked_at).min()
     }
 
-    /// Notes a record that the reader has given. Returns its partition as it was before.
-    pub(super) fn note_delivered<T>(
-        &mut self,
-        at: TopicPartition,
-        offset: i64,
-        describe: impl FnOnce(&AssignedPartition) -> T,
-    ) -> Option<T> {
-        let own = self.partitions.get_mut(&at)?;
-        let described = describe(own);
-        own.preceding = Some(offset.saturating_add(1));
-        self.outstanding +=
-            usize::from(own.unacknowledged.insert(offset, Instant::now()).is_none());
-        Some(described)
+    pub(super) fn get(&self, at: TopicPartition) -> Option<&AssignedPartition> {
+        self.partitions.get(&at)
+    }
+
+    /// Notes records that the reader has given.
+    pub(super) fn note_delivered(&mut self, at: TopicPartition, offsets: Vec<i64>) {
+        let Some(own) = self.partitions.get_mut(&at) else { return };
+        let now = Instant::now();
+        for offset in offsets {
+            own.preceding = Some(offset.saturating_add(1));
+            self.outstanding += usize::from(own.unacknowledged.insert(offset, now));
+        }
     }
 
     /// Returns whether the record was unacknowledged.
@@ -124,7 +123,7 @@ impl AssignedPartitions {
         offset: i64,
     ) -> bool {
         let own = self.partitions.get_mut(&at).filter(|own| own.fencing_epoch == fencing_epoch);
-        let is_new = own.is_some_and(|own| own.unacknowledged.remove(&offset).is_some());
+        let is_new = own.is_some_and(|own| own.unacknowledged.remove(offset));
         self.outstanding -= usize::from(is_new);
         is_new
     }
@@ -182,7 +181,7 @@ impl AssignedPartitions {
             paused_at: start,
             revoked_at: Instant::now(),
             committed: at_end.is_none().then_some(start),
-            unacknowledged: BTreeMap::new(),
+            unacknowledged: Unacknowledged::default(),
         };
         own.resume(at, &mut self.reader);
         own
@@ -220,7 +219,7 @@ impl AssignedPartitions {
         }
         let progress = self.partitions.iter().filter_map(|(at, own)| {
             let next = self.reader.position(*at).unwrap_or(own.paused_at);
-            let first_open = own.unacknowledged.keys().next().copied();
+            let first_open = own.unacknowledged.first().map(|(offset, _)| offset);
             let first_open = first_open.filter(|_| !mutants::planted!("highest-ack-is-committed"));
             let offset = first_open.unwrap_or(next);
             let progress = AckedOffset { at: *at, fencing_epoch: own.fencing_epoch, offset };

@@ -210,7 +210,8 @@ impl StreamMember {
         let pause = if is_unchanged { self.heartbeat_pause * 2 } else { Duration::ZERO };
         let longest = millis(update.heartbeat_interval_ms).min(SESSION / 3);
         self.heartbeat_pause = pause.min(longest).max(SHORTEST_HEARTBEAT);
-        self.heartbeat_at = self.heartbeat_at.min(Instant::now() + self.heartbeat_pause);
+        let due = self.caller.streams.end_of_pause(self.heartbeat_pause);
+        self.heartbeat_at = self.heartbeat_at.min(due);
         self.session_end = sent_at + SESSION.min(millis(update.session_timeout_ms));
         self.last_failure = None;
         assigned.follow(update)?;

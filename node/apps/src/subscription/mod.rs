@@ -3,15 +3,19 @@
 //! | file | owns |
 //! |---|---|
 //! | `window` | how many records may be unacknowledged |
+//! | `unacknowledged` | those of one partition |
 //! | `assigned` | the member's partitions, their unacknowledged records and their positions |
+//! | `deliveries` | encoding records with their ack ids |
 //! | `latest` | where a new group begins with `from_latest` |
 //! | `member` | the calls to the coordinator, one at a time |
 //! | `stream` | the loop that joins these with the caller's messages |
 
 mod assigned;
+mod deliveries;
 mod latest;
 mod member;
 mod stream;
+mod unacknowledged;
 mod window;
 
 pub(crate) use self::stream::subscribe;

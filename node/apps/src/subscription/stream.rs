@@ -10,13 +10,13 @@ use tonic::Streaming;
 use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::limits::group_id;
 use waymark_node_budget::POLL_CHECK;
-use waymark_node_grpc::{MessageSender, log_record};
-use waymark_proto::batch::PlainRecord;
+use waymark_node_grpc::{MessageBuffer, MessageSender};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::v1;
 
-use super::assigned::AssignedPartitions;
+use super::assigned::{AssignedPartition, AssignedPartitions};
+use super::deliveries::DeliveriesEncoder;
 use super::latest::start_at_end;
 use super::member::StreamMember;
 use super::window::DeliveryWindow;
@@ -27,7 +27,7 @@ use crate::delivery_stream::{
 };
 use crate::opaque::{Opaque as _, RecordAck, id_bytes};
 use crate::partitions::topics_to_read;
-use crate::reading::{PartitionsReader, ResponseRoom};
+use crate::reading::{PartitionRecords, PartitionsReader, ResponseRoom};
 use crate::refusal::{invalid, unavailable, up_to};
 
 /// A part of the largest window, so that the node encodes a message while the caller reads one.
@@ -97,7 +97,7 @@ impl SubscriberStream {
         Ok(Self {
             member: StreamMember::new(caller.clone(), group, names),
             assigned: AssignedPartitions::new(
-                PartitionsReader::new(caller.clone()),
+                PartitionsReader::new(caller.clone()).using_replicas(),
                 atomic,
                 first_offsets,
             ),
@@ -200,9 +200,10 @@ impl SubscriberStream {
         if !group.is_empty() || !topics.is_empty() || *window != 0 || *from_latest || *atomic {
             return Err(settings_repeated());
         }
+        let mut codec = self.caller.codec();
         let mut count = 0;
         for text in acks {
-            let ack: RecordAck = self.caller.parse(text)?;
+            let ack: RecordAck = codec.parse(text)?;
             let at = RecordAck::partition(&ack.topic_id, ack.partition)?;
             let is_own = ack.member == self.member.number;
             count +=
@@ -217,53 +218,53 @@ impl SubscriberStream {
 
     async fn send(&mut self, out: &mut DeliveryStream) -> Result<(), Failure> {
         let mut lease = self.caller.lease();
-        let mut records = Vec::new();
         // The first message is empty.
-        if !out.is_keepalive_due() {
-            let _turn = self.caller.delegate.codec_turn().await;
-            // The node may have stood still since the loop has looked.
-            self.member.check_session()?;
-            let records_at_once = self.room().min(RECORDS_AT_ONCE);
-            let room =
-                ResponseRoom { records: records_at_once, bytes: lease.plan(0, RESPONSE_BYTES) };
-            let taken = self.assigned.reader.take(room)?;
-            records.reserve_exact(taken.len());
-            records.extend(taken.into_iter().filter_map(|(at, record)| self.delivery(at, record)));
-            if records.is_empty() {
-                return Ok(());
-            }
+        if out.is_keepalive_due() {
+            out.send(v1::Deliveries::default(), lease).await;
+            return Ok(());
         }
-        // A slow caller could otherwise read on for long after it has lost the right.
-        for run in records.chunk_by(|one, next| one.topic == next.topic) {
-            self.caller.guard().check(Operation::Read, Resource::topic(&run[0].topic))?;
+        let turn = self.caller.delegate.codec_turn().await;
+        // The node may have stood still since the loop has looked.
+        self.member.check_session()?;
+        let bytes = lease.plan(0, RESPONSE_BYTES);
+        let room = ResponseRoom { records: self.room().min(RECORDS_AT_ONCE), bytes };
+        let taken = self.assigned.reader.take(room)?;
+        if !taken.is_empty() {
+            let message = self.encode(taken)?;
+            drop(turn);
+            out.send_buffer(message, lease).await;
         }
-        out.send(v1::Deliveries { records, ..Default::default() }, lease).await;
         Ok(())
     }
 
-    fn delivery(&mut self, at: TopicPartition, record: PlainRecord) -> Option<v1::Delivery> {
+    /// Notes the records as delivered, and returns their message.
+    fn encode(&mut self, taken: Vec<PartitionRecords>) -> Result<MessageBuffer, Failure> {
+        let bytes = taken.iter().map(|run| run.delivery_bytes).sum();
+        let mut encoder = DeliveriesEncoder::new(self.caller.codec(), bytes);
+        for PartitionRecords { at, records, .. } in taken {
+            let Some(own) = self.assigned.get(at) else { continue };
+            // A slow caller could otherwise read on for long after it has lost the right.
+            self.caller.guard().check(Operation::Read, Resource::topic(&own.topic))?;
+            let offsets = encoder.add(&own.topic, self.next_ack(at, own), &records);
+            self.assigned.note_delivered(at, offsets);
+        }
+        Ok(encoder.message)
+    }
+
+    /// Returns the ack id of a partition's next delivery, but for its offset.
+    fn next_ack(&self, at: TopicPartition, own: &AssignedPartition) -> RecordAck {
         let mut ack = RecordAck {
             topic_id: id_bytes(at.topic),
             partition: at.partition.0,
-            offset: record.offset,
+            fencing_epoch: own.fencing_epoch,
             member: self.member.number,
             ..RecordAck::default()
         };
-        let topic = self.assigned.note_delivered(at, record.offset, |own| {
-            ack.fencing_epoch = own.fencing_epoch;
-            if self.is_atomic {
-                ack.group.clone_from(&self.member.group);
-                ack.member_epoch = self.member.epoch.unwrap_or(0);
-                ack.preceding = own.preceding;
-            }
-            own.topic.clone()
-        })?;
-        Some(v1::Delivery {
-            topic,
-            partition: at.partition.0,
-            record: Some(log_record(record)),
-            ack_id: self.caller.text(&ack),
-            delivery_count: 0,
-        })
+        if self.is_atomic {
+            ack.group.clone_from(&self.member.group);
+            ack.member_epoch = self.member.epoch.unwrap_or(0);
+            ack.preceding = own.preceding;
+        }
+        ack
     }
 }

@@ -8,6 +8,6 @@ mod response;
 mod socket;
 
 pub use self::request::CountRequests;
-pub use self::response::{MessageSender, response_stream};
+pub use self::response::{MessageBuffer, MessageSender, response_stream};
 pub(crate) use self::response::{counted_response, last_frame};
 pub use self::socket::GrpcSocket;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use bytes::{BufMut as _, Bytes};
+use bytes::Bytes;
 use futures::StreamExt as _;
 use http::HeaderMap;
 use http_body::Frame;
@@ -37,6 +37,25 @@ pub struct MessageSender {
     out: mpsc::Sender<EncodedMessage>,
 }
 
+/// A message that its sender encodes.
+#[derive(Debug)]
+pub struct MessageBuffer(Vec<u8>);
+
+impl MessageBuffer {
+    /// Returns an empty message with room for so many bytes.
+    #[must_use]
+    pub fn with_capacity(bytes: usize) -> Self {
+        let mut buffer = Vec::with_capacity(PREFIX + bytes);
+        buffer.resize(PREFIX, 0);
+        Self(buffer)
+    }
+
+    /// Returns the bytes to which fields are appended. Those that are there must stay.
+    pub fn fields(&mut self) -> &mut Vec<u8> {
+        &mut self.0
+    }
+}
+
 /// Returns a response stream. The stream that tonic sees is empty.
 pub fn response_stream<M>(
     account: Arc<Account>,
@@ -59,19 +78,23 @@ impl MessageSender {
 
     /// Sends a message, whose memory `lease` may already hold. Returns whether the stream goes on.
     pub async fn send(&self, message: impl prost::Message, lease: Lease) -> bool {
-        let size = message.encoded_len();
+        let mut buffer = MessageBuffer::with_capacity(message.encoded_len());
+        // A vector grows as needed, so encoding cannot fail.
+        let _ = message.encode(buffer.fields());
+        drop(message);
+        self.send_buffer(buffer, lease).await
+    }
+
+    /// Like [`Self::send`], for a message that is encoded already.
+    pub async fn send_buffer(&self, MessageBuffer(mut bytes): MessageBuffer, lease: Lease) -> bool {
+        let size = bytes.len() - PREFIX;
         let Some(length) = u32::try_from(size).ok().filter(|_| size <= MAX_MESSAGE) else {
             let why = format!("a response has {size} bytes, and the limit is {MAX_MESSAGE}");
             self.fail(Status::out_of_range(why)).await;
             return false;
         };
-        let mut bytes = Vec::with_capacity(PREFIX + size);
-        bytes.put_u8(0);
-        bytes.put_u32(length);
-        // A vector grows as needed, so encoding cannot fail.
-        let _ = message.encode(&mut bytes);
-        drop(message);
-        self.out.send(Ok(lease.hold(bytes.len(), bytes.into()))).await.is_ok()
+        bytes[1..PREFIX].copy_from_slice(&length.to_be_bytes());
+        self.out.send(Ok(lease.hold(bytes.capacity(), bytes.into()))).await.is_ok()
     }
 
     /// Resolves once a message can be sent without a wait, or the client is gone.

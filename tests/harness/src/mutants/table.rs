@@ -337,6 +337,8 @@ pub const TABLE: &[Mutant] = &[
     mutant("erase-skips-sweep", "G9", Profile::BucketCompaction, Says("an erased value is"), 1),
     mutant("retry-uses-new-partition-count", "G3", Profile::AppCases, Says("no duplicate"), 1),
     mutant("highest-ack-is-committed", "G4", Profile::AppCases, Says("record is missed"), 1),
+    mutant("replica-read-ends-the-backlog", "G4", Profile::AppCases, Says("has a gap"), 1),
+    mutant("shared-poll-ends-with-its-reader", "G4", Profile::AppCases, Says("sleeps on"), 1),
     mutant("atomic-stream-commits", "G10", Profile::AppCases, Says("has committed"), 1),
     mutant("fingerprint-has-the-clock", "G10", Profile::AppCases, Says("another outcome"), 1),
     mutant("renewal-stops", "G12", Profile::AppCases, Says("a failed delivery"), 1),

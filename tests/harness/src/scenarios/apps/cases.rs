@@ -19,8 +19,8 @@ use crate::workload::Pace;
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "app-cases",
     description: "Callers of `AppService` repeat a request after partitions were added, reuse a \
-        ticket, acknowledge out of order, begin at the end, repeat and abort an atomic write, hold \
-        a job beyond its lock time, settle the delivery of a former leader, acknowledge at a node \
+        ticket, acknowledge out of order, begin at the end, read a backlog, share a long poll, \
+        repeat and abort an atomic write, hold a job beyond its lock time, settle the delivery of a former leader, acknowledge at a node \
         that stops, and publish while a leader is down.",
     fault_kinds: &[FaultKind::Members, FaultKind::Moves, FaultKind::Down],
     pace: Pace::STEADY,
@@ -40,6 +40,10 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     create_topic(sim, "app-output", 2)?;
     step(sim, atomic_write)?;
     late_subscriber(sim)?;
+    create_topic(sim, "app-backlog", 3)?;
+    step(sim, large_backlog)?;
+    create_topic(sim, "app-idle", 3)?;
+    step(sim, idle_subscribers)?;
     create_topic(sim, "app-jobs", 3)?;
     create_queue(sim, "app-jobs")?;
     step(sim, slow_worker)?;
@@ -180,6 +184,40 @@ fn late_subscriber(sim: &mut SimRun) -> Result<(), Broken> {
         )?;
         stream.close().await.map(drop)
     })
+}
+
+/// The node reads most of it from its own replicas.
+async fn large_backlog(caller: &mut AppCaller) -> CaseResult {
+    const TOPIC: &str = "app-backlog";
+    let padding = v1::Header { key: "padding".to_owned(), value: Some(vec![7; 200_000].into()) };
+    for order in keyed(0..45) {
+        let order = v1::LogRecord { headers: vec![padding.clone()], ..order };
+        caller.publish(TOPIC, "", vec![order]).await?;
+    }
+    let mut stream = caller.subscribe(&subscription(TOPIC)).await?;
+    same(&numbers(&delivered(&mut stream).await?), &(0..45).collect(), "a backlog has a gap")?;
+    stream.close().await.map(drop)
+}
+
+/// Several of them wait at one node, where the first polls for the others until it leaves.
+async fn idle_subscribers(caller: &mut AppCaller) -> CaseResult {
+    const TOPIC: &str = "app-idle";
+    let mut streams = Vec::new();
+    for number in 0..9 {
+        let first =
+            v1::SubscribeRequest { group: format!("{TOPIC}-{number}"), ..subscription(TOPIC) };
+        streams.push(caller.subscribe(&first).await?);
+        sleep(SILENCE / 4).await;
+    }
+    let mut staying = streams.split_off(5);
+    for stream in streams {
+        stream.close().await?;
+    }
+    caller.publish(TOPIC, "", keyed(0..6)).await?;
+    for stream in &mut staying {
+        same(&numbers(&delivered(stream).await?), &(0..6).collect(), "an idle stream sleeps on")?;
+    }
+    Ok(())
 }
 
 fn worker(topic: &str, window: i32) -> v1::WorkRequest {
