@@ -5,8 +5,8 @@
 mod compression;
 mod filter;
 pub mod header;
-mod in_place;
 mod raw_record;
+mod records;
 mod scan;
 mod varint;
 
@@ -17,8 +17,8 @@ use self::varint::{get_varint, get_varlong};
 
 pub use self::compression::Compression;
 pub use self::filter::{UnpackedBatch, filler};
-pub use self::in_place::BatchRecords;
 pub use self::raw_record::RawRecord;
+pub use self::records::BatchRecords;
 pub use self::scan::{Timestamps, scan, scan_keyed};
 pub use self::varint::{put_varint, take_varint, varint_len};
 

@@ -1,5 +1,5 @@
-//! The long polls in flight for a node's idle readers, so that others at the same positions can wait
-//! for their ends. Makes no call.
+//! The long polls in flight for a node's idle readers, so that others at the same positions can
+//! wait for their ends. Makes no call.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -66,7 +66,7 @@ impl Drop for OwnPoll {
 
 impl OtherPoll {
     /// Waits for its end. Returns `false` if its reader has given it up.
-    pub(crate) async fn is_answered(mut self) -> bool {
+    pub(crate) async fn await_answer(mut self) -> bool {
         self.0.wait_for(|is_answered| *is_answered).await.is_ok()
     }
 }
@@ -90,12 +90,12 @@ mod tests {
         let second = enter([(1, 7), (0, 5)]).unwrap_err();
         assert!(first.is_awaited());
         drop(first);
-        assert_eq!(second.is_answered().now_or_never(), Some(false));
+        assert_eq!(second.await_answer().now_or_never(), Some(false));
 
         let next = enter([(0, 5), (1, 7)]).unwrap();
         let waiting = enter([(0, 5), (1, 7)]).unwrap_err();
         next.note_answered();
-        assert_eq!(waiting.is_answered().now_or_never(), Some(true));
+        assert_eq!(waiting.await_answer().now_or_never(), Some(true));
         assert!(polls.0.lock().is_empty());
     }
 }

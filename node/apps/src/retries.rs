@@ -12,6 +12,8 @@ use crate::refusal::is_retriable;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+/// A stream asks again this soon, since its quota may have been raised.
+const LONGEST_ASKED_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Retries {
@@ -51,7 +53,7 @@ fn asked_pause(failure: &Failure) -> Duration {
 
 /// Returns the time of the next attempt of a call that is repeated without an end.
 pub(crate) fn next_attempt(failure: &Failure) -> Instant {
-    Instant::now() + asked_pause(failure).max(LONGEST_PAUSE / 2)
+    Instant::now() + asked_pause(failure).clamp(LONGEST_PAUSE / 2, LONGEST_ASKED_PAUSE)
 }
 
 /// Repeats a call for which a second execution does no harm.
@@ -85,5 +87,12 @@ mod tests {
         assert_eq!(time_spent(FailureCode::PermissionDenied).await, Duration::ZERO);
         assert!((PATIENCE / 2..PATIENCE).contains(&time_spent(FailureCode::NoLeader).await));
         assert!(time_spent(FailureCode::Throttled).await > PATIENCE * 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_throttled_stream_asks_again_before_its_debt_is_paid() {
+        let mut failure = Failure::new(FailureCode::Throttled, "no");
+        failure.retry_after_ms = 60_000;
+        assert_eq!(next_attempt(&failure), Instant::now() + LONGEST_ASKED_PAUSE);
     }
 }

@@ -22,7 +22,7 @@ use crate::partitions::by_leader;
 use crate::refusal::is_retriable;
 use crate::retries::next_attempt;
 
-/// After this node's replicas have failed to serve a leader's partitions, it serves them for so long.
+/// A leader serves its partitions for so long after this node's replicas have failed to.
 const REPLICA_PAUSE: Duration = Duration::from_secs(30);
 
 /// A fetch in flight.

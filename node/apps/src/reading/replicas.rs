@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use waymark_node_base::mutants;
 use waymark_node_broker::access::Rate;
 use waymark_node_broker::admin::ClusterAdmin as _;
@@ -19,10 +19,8 @@ pub(super) async fn read_replicas(
     caller: &AppCaller,
     planned: &PlannedFetch,
 ) -> Option<FetchAnswer> {
-    while let pause = caller.guard().pause(Rate::Consume)
-        && !pause.is_zero()
-    {
-        sleep(pause).await;
+    for rate in [Rate::Consume, Rate::Requests] {
+        caller.guard().until_paid(rate).await;
     }
     timeout(PATIENCE, read(caller, planned)).await.ok()?
 }
@@ -65,5 +63,6 @@ async fn read(caller: &AppCaller, planned: &PlannedFetch) -> Option<FetchAnswer>
         }
     }
     guard.charge(Rate::Consume, bytes);
+    guard.charge(Rate::Requests, 1);
     (!entries.is_empty()).then_some(FetchAnswer { entries, lease, is_local: true })
 }

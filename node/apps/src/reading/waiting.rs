@@ -1,6 +1,6 @@
 //! Waits at the end of partitions. Readers at the same positions share one long poll, so that an
-//! idle stream holds no call. The first polls in its own name. The others learn only that they should
-//! fetch, and do so with their own rights.
+//! idle stream holds no call. The first polls in its own name. The others learn only that they
+//! should fetch, and do so with their own rights.
 
 use tokio_util::task::AbortOnDropHandle;
 use waymark_node_base::mutants;
@@ -23,7 +23,7 @@ pub(super) async fn wait_for_records(
                 return AbortOnDropHandle::new(task).await.map_err(|_| node_stops())?;
             }
             Err(other) => {
-                if other.is_answered().await {
+                if other.await_answer().await {
                     return planned.send(caller).await;
                 }
                 if mutants::planted!("shared-poll-ends-with-its-reader") {

@@ -20,8 +20,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     name: "app-cases",
     description: "Callers of `AppService` repeat a request after partitions were added, reuse a \
         ticket, acknowledge out of order, begin at the end, read a backlog, share a long poll, \
-        repeat and abort an atomic write, hold a job beyond its lock time, settle the delivery of a former leader, acknowledge at a node \
-        that stops, and publish while a leader is down.",
+        repeat and abort an atomic write, hold a job beyond its lock time, settle the delivery of a \
+        former leader, acknowledge at a node that stops, and publish while a leader is down.",
     fault_kinds: &[FaultKind::Members, FaultKind::Moves, FaultKind::Down],
     pace: Pace::STEADY,
     ..Scenario::of(Steps::Fixed(run))

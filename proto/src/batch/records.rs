@@ -28,7 +28,9 @@ fn take_bytes(pieces: &mut VecDeque<Bytes>, length: usize) -> Result<Bytes, BadB
     while joined.len() < length {
         let first = pieces.front_mut().ok_or(BadBatch("its length is wrong"))?;
         let taken = first.split_to(first.len().min(length - joined.len()));
-        pieces.pop_front_if(|rest| rest.is_empty());
+        if first.is_empty() {
+            pieces.pop_front();
+        }
         if taken.len() == length {
             return Ok(taken);
         }
@@ -38,8 +40,8 @@ fn take_bytes(pieces: &mut VecDeque<Bytes>, length: usize) -> Result<Bytes, BadB
 }
 
 impl BatchRecords {
-    /// Takes the first of the batches that `pieces` hold back to back, and with `check` verifies its
-    /// checksum. A control batch has no records.
+    /// Takes the first of the batches that `pieces` hold back to back, and with `check` verifies
+    /// its checksum. A control batch has no records.
     ///
     /// # Errors
     /// If the batch is incomplete or malformed, or exceeds 64 MiB once decompressed.
