@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
-use waymark_client::{LeaderTransfer, TopicPartition};
+use waymark_client::{ConfigChange, LeaderTransfer, TopicPartition};
 use waymark_sim_disk::conditions::DiskCondition;
 
 use super::{AT_ONCE, SOON};
@@ -122,6 +122,11 @@ fn hang(sim: &mut SimRun, topics: &TieredTopics) -> Result<(), Broken> {
     });
     let cold_readers = join_all(cold_readers.collect::<Vec<_>>());
     let cold_readers = start(sim, cold_readers);
+    // The run may have drawn a hold for a group that never reads here.
+    sim.administer("a hold cannot be lifted", async move |admin| {
+        let release = ConfigChange::Delete("retention.hold.groups".to_owned());
+        while admin.alter_configs("load", [release.clone()], None).await.is_err() {}
+    })?;
     let acknowledged = sim.history.acknowledged();
     sim.history.record(Event::LogsLimited { bytes: RETENTION_BYTES.into() });
     let mut client = sim.new_client();
