@@ -61,6 +61,8 @@ pub(super) struct StoreRefusal {
     code: String,
     /// The bucket's region, if the store says it.
     region: Option<String>,
+    /// Whether the store speaks of a right at AWS KMS.
+    names_kms: bool,
 }
 
 /// A failed exchange with the server at `address`.
@@ -141,6 +143,9 @@ impl StoreRefusal {
             status: head.status,
             code: header("x-ms-error-code").or_else(|| element("<Code>")).unwrap_or_default(),
             region: header("x-amz-bucket-region").or_else(|| element("<Region>")),
+            names_kms: ["kms:GenerateDataKey", "kms:Decrypt"]
+                .iter()
+                .any(|right| body.contains(right)),
         }
     }
 
@@ -184,6 +189,18 @@ impl StoreRefusal {
             | (_, "ExpiredToken" | "InvalidToken" | "InvalidSecurity") => {
                 (Kind::Denied, "the key is wrong or has expired: give the node a valid key")
             }
+            (_, "KMS.ThrottlingException") => {
+                (Kind::Unavailable, "KMS is busy: check it if this lasts")
+            }
+            _ if self.names_kms || code == "KMS.AccessDeniedException" => (
+                Kind::Denied,
+                "the bucket encrypts with KMS: grant the node's key kms:GenerateDataKey and \
+                 kms:Decrypt on the bucket's KMS key",
+            ),
+            (400..=499, _) if code.starts_with("KMS.") => (
+                Kind::Misconfigured,
+                "the bucket's KMS key cannot be used: check that it is enabled",
+            ),
             (403, _) => return (Kind::Denied, missing_right(action, cloud)),
             (501, _) => (Kind::Misconfigured, "the store lacks this request: use another store"),
             (408 | 409 | 429 | 500.., _) | (_, "RequestTimeout" | "IncompleteBody") => {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzure, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
@@ -174,6 +174,8 @@ impl StoreSettings {
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(&self.name)
             .with_region(region)
+            // A bucket with Object Lock takes no object without one.
+            .with_checksum_algorithm(Checksum::SHA256)
             .with_client_options(options_for(endpoint))
             .with_retry(no_retries())
             .with_http_connector(connector);

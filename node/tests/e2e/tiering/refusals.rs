@@ -50,6 +50,7 @@ async fn a_refusal_names_its_cause_and_its_cure_and_no_secret() {
     let store = ScriptedStore::start(None);
     let bucket = bucket_at(&store, "s3://logs/prefix", &AWS);
     let moved = answer(301, "x-amz-bucket-region: eu-west-1\r\n", "");
+    let without_kms = "<Code>AccessDenied</Code><Message>hush may not do kms:Decrypt</Message>";
     let other_region = "<Code>AuthorizationHeaderMalformed</Code><Region>eu-west-2</Region>";
     for (answer, kind, words) in [
         (refusal(404, "NoSuchKey"), Kind::NotFound, "no such object"),
@@ -58,6 +59,8 @@ async fn a_refusal_names_its_cause_and_its_cure_and_no_secret() {
         (refusal(403, "InvalidAccessKeyId"), Kind::Denied, "the key is wrong"),
         (refusal(400, "ExpiredToken"), Kind::Denied, "has expired"),
         (refusal(403, "AccessDenied"), Kind::Denied, "s3:GetObject"),
+        (answer(403, "", without_kms), Kind::Denied, "kms:GenerateDataKey and kms:Decrypt"),
+        (refusal(400, "KMS.DisabledException"), Kind::Misconfigured, "KMS key cannot be used"),
         (refusal(403, "RequestTimeTooSkewed"), Kind::Misconfigured, "set the clocks"),
         (refusal(403, "InvalidObjectState"), Kind::Archived, "lifecycle rule"),
         (moved, Kind::Misconfigured, "set bucket.region to eu-west-1"),
@@ -123,6 +126,7 @@ async fn connections_are_reused_and_only_a_conditional_put_is_never_repeated() {
         bucket.put("a", "x".into()).await.unwrap();
     }
     assert_eq!(store.connections(), 1);
+    assert!(store.requests()[0].contains("x-amz-checksum-sha256: "), "Object Lock needs one");
     store.script(&[HANG_UP, &busy, &stored]);
     bucket.put("a", "x".into()).await.unwrap();
     for failure in [HANG_UP, &busy] {

@@ -104,8 +104,8 @@ fn after_a_lost_answer_a_run_succeeds_or_releases_its_lock() {
                 break;
             }
         }
-        // Only the claim and the lock are read and written without a second attempt.
-        assert_eq!(failures, 5);
+        // Only the lock's deletion has no second attempt.
+        assert_eq!(failures, 1);
     });
 }
 

@@ -20,8 +20,8 @@ pub(super) struct BackupFolder {
 }
 
 /// Returns the content of a run's lock.
-pub(super) fn encode_lock(since_ms: i64, run: u64) -> Bytes {
-    format!("{since_ms} run={run:016x}\n").into()
+pub(super) fn encode_lock(since_ms: i64, run: u64, attempt: usize) -> Bytes {
+    format!("{since_ms} run={run:016x} attempt={attempt}\n").into()
 }
 
 /// Returns when a lock was taken, Unix ms.

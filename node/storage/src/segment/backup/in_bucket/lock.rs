@@ -5,6 +5,7 @@
 //! again, so the number that the former run would use is gone.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
@@ -13,7 +14,7 @@ use waymark_node_base::mutants;
 
 use super::disk::delete_all;
 use super::folder::{BackupFolder, encode_lock};
-use super::{BucketBackup, BundleCheck, BundleDefect, OpenBackup, with_retries};
+use super::{BucketBackup, BundleCheck, BundleDefect, OpenBackup, PAUSES, with_retries};
 use crate::backup::{Backup, BackupError, OnProgress, ShardSource};
 use crate::bucket::{BucketError, BucketErrorKind};
 
@@ -25,9 +26,10 @@ const MOST_LATE_INDEXES: usize = 4;
 #[derive(Debug)]
 pub struct BackupLock {
     backup: BucketBackup,
-    content: Bytes,
-    /// Whether a put of the lock was sent.
-    may_exist: bool,
+    run: u64,
+    since_ms: i64,
+    /// What the lock may hold while it is this run's. Once it is taken, that is one content.
+    contents: Vec<Bytes>,
     /// Whether an index may yet appear. Without the lock, a sweep could take its bundles first.
     is_index_in_doubt: bool,
     accepts_loss: bool,
@@ -38,11 +40,11 @@ impl BucketBackup {
     /// Prepares the lock of a run with a random number. Makes no request.
     #[must_use]
     pub fn lock(&self, run: u64, now_ms: i64) -> BackupLock {
-        let (backup, content) = (self.clone(), encode_lock(now_ms, run));
         BackupLock {
-            backup,
-            content,
-            may_exist: false,
+            backup: self.clone(),
+            run,
+            since_ms: now_ms,
+            contents: Vec::new(),
             is_index_in_doubt: false,
             accepts_loss: false,
             accepted: Vec::new(),
@@ -177,7 +179,9 @@ impl BackupLock {
     pub async fn release(self) -> Result<(), BackupError> {
         let folder = self.folder();
         let stays = |why: String| BackupError::LockStays { name: folder.name.clone(), why };
-        if !self.may_exist || !self.is_own().await.map_err(|error| stays(error.to_string()))? {
+        if self.contents.is_empty()
+            || !self.is_own().await.map_err(|error| stays(error.to_string()))?
+        {
             return Ok(());
         }
         if self.is_index_in_doubt {
@@ -189,30 +193,53 @@ impl BackupLock {
 
     async fn take(&mut self, takes_over: bool) -> Result<(), BackupError> {
         let folder = self.folder().clone();
-        let name = folder.lock_name();
-        let other = folder.read_lock().await?;
+        let other = with_retries(|| folder.read_lock()).await?;
         if let Some(other) = other.as_ref().filter(|_| !takes_over) {
             return Err(folder.locked(other));
         }
-        (self.may_exist, self.is_index_in_doubt) = (true, other.is_some());
-        if other.is_some() {
-            folder.bucket.put(&name, self.content.clone()).await?;
-        } else if !is_created(folder.bucket.put_if_absent(&name, self.content.clone()).await)? {
-            // The store's client may have repeated the put.
-            let winner = folder.read_lock().await?.unwrap_or_default();
-            if winner != self.content {
-                return Err(folder.locked(&winner));
+        self.is_index_in_doubt = other.is_some();
+        let own = match self.put_lock(other.is_some()).await? {
+            Some(content) => content,
+            None => {
+                // An earlier attempt may have taken effect, or the store's client has repeated it.
+                let winner = with_retries(|| folder.read_lock()).await?.unwrap_or_default();
+                if !self.contents.contains(&winner) {
+                    return Err(folder.locked(&winner));
+                }
+                winner
             }
-        }
-        if is_created(folder.bucket.put_if_absent(&name, self.content.clone()).await)? {
+        };
+        if self.put_lock(false).await?.is_some() {
             return Err(BackupError::IgnoresConditions);
         }
+        self.contents = vec![own];
         Ok(())
+    }
+
+    /// Puts the lock, and returns its content unless one exists. Each attempt has a content of its
+    /// own: else a failed one that arrives late could give the lock back to a run that has lost it.
+    async fn put_lock(&mut self, replaces: bool) -> Result<Option<Bytes>, BucketError> {
+        let (bucket, name) = (Arc::clone(&self.folder().bucket), self.folder().lock_name());
+        let mut pauses = PAUSES.into_iter();
+        loop {
+            let content = encode_lock(self.since_ms, self.run, self.contents.len());
+            self.contents.push(content.clone());
+            let put = match replaces {
+                true => bucket.put(&name, content.clone()).await,
+                false => bucket.put_if_absent(&name, content.clone()).await,
+            };
+            let is_busy =
+                put.as_ref().is_err_and(|error| error.kind == BucketErrorKind::Unavailable);
+            match pauses.next().filter(|_| is_busy) {
+                Some(pause) => tokio::time::sleep(pause).await,
+                None => return Ok(is_created(put)?.then_some(content)),
+            }
+        }
     }
 
     async fn is_own(&self) -> Result<bool, BucketError> {
         let lock = with_retries(|| self.folder().read_lock()).await?;
-        Ok(lock.is_some_and(|lock| lock == self.content))
+        Ok(lock.is_some_and(|lock| self.contents.contains(&lock)))
     }
 
     async fn check_own(&self) -> Result<(), BackupError> {

@@ -113,7 +113,8 @@ impl BucketBackup {
     /// If the cluster's claim is not there, or the bucket fails.
     pub async fn check_claim(&self) -> Result<u64, BackupError> {
         let cluster = self.folder.cluster;
-        let claim = self.folder.read(&crate::bucket::names::claim(cluster)).await?;
+        let name = crate::bucket::names::claim(cluster);
+        let claim = with_retries(|| self.folder.read(&name)).await?;
         let claim = claim.ok_or(BackupError::Unclaimed(cluster))?;
         let text = String::from_utf8_lossy(&claim);
         Ok(text.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or(0))
