@@ -18,6 +18,9 @@ const TOPIC: i8 = 2;
 const GROUP: i8 = 3;
 const CLUSTER: i8 = 4;
 const TRANSACTIONAL_ID: i8 = 5;
+/// The names under which a Waymark lists the parts of its cluster to Kafka's tools.
+const OPERATIONS: &str = "operations";
+const OWNED: &str = "acls:";
 /// The most ACLs of one change.
 const MOST_ACLS: usize = 10_000;
 
@@ -51,6 +54,12 @@ impl AclPlan {
         let operation = operation.to_lowercase().replace('_', "-");
         let resource = match acl.resource.type_and_name() {
             (kind, _) if acl.resource == AclResource::Cluster => format!("the {kind}"),
+            _ if acl.resource == AclResource::ClusterOperations => {
+                "the cluster's operations".to_owned()
+            }
+            (_, name) if matches!(acl.resource, AclResource::Acls(_)) => {
+                format!("the ACLs under {name:?}")
+            }
             (kind, name) if acl.is_prefixed => format!("each {kind} that begins with {name:?}"),
             (kind, name) => format!("{kind} {name:?}"),
         };
@@ -84,6 +93,12 @@ impl AclPlan {
             return Some(acl);
         } else if host != "*" {
             format!("it holds only for host {host:?}, and ACLs here know no hosts")
+        } else if acl.resource == AclResource::ClusterOperations {
+            "each cluster has its own operators. Make one with `waymark acl allow USER --as operator`"
+                .to_owned()
+        } else if matches!(acl.resource, AclResource::Acls(_)) {
+            "each cluster has its own owners. Make one with `waymark acl allow USER --as owner`"
+                .to_owned()
         } else if acl.resource == AclResource::Cluster {
             "a right to the cluster may open every record here. Grant it by hand".to_owned()
         } else if is_for_audit_topic(&acl) {
@@ -92,7 +107,7 @@ impl AclPlan {
             "a denial for User:* does not cover anonymous callers here. Grant it by hand".to_owned()
         } else if let Some(denial) = lost.iter().find(|denial| overlap(given, denial)) {
             format!(
-                "the source denies {:?} there, and that is not copied. Grant it by hand",
+                "the source denies {:?} there, and that is not copied. If it does not concern this user, grant it by hand, and spare the user with --keep",
                 denial.principal
             )
         } else if let Some(topic) = here.local_topic_under(given) {
@@ -151,6 +166,13 @@ fn as_it_is(given: &SourceAcl) -> Option<Acl> {
     let resource = match given.resource_type {
         TOPIC => AclResource::Topic(name),
         GROUP => AclResource::Group(name),
+        // A denial is widened to the whole cluster, as it always was.
+        CLUSTER if given.permission == ALLOW && name == OPERATIONS => {
+            AclResource::ClusterOperations
+        }
+        CLUSTER if given.permission == ALLOW && name.starts_with(OWNED) => {
+            AclResource::Acls(name[OWNED.len()..].to_owned())
+        }
         CLUSTER => AclResource::Cluster,
         TRANSACTIONAL_ID => AclResource::TransactionalId(name),
         _ => return None,
@@ -186,9 +208,12 @@ fn compare(theirs: &[SourceAcl], here: Destination) -> AclPlan {
         }
     }
     let texts = |acls: &[Acl]| BTreeSet::from_iter(acls.iter().map(AclPlan::text_of));
-    // What was granted by hand, as a note has advised, is not revoked.
-    let (present, kept) =
-        (texts(&ours), texts(&Vec::from_iter(theirs.iter().filter_map(as_it_is))));
+    // What was granted by hand, as a note has advised, is not revoked. But a copy from before a
+    // denial that is lost here would give its user what the source refuses.
+    let is_denied =
+        |acl: &SourceAcl| acl.permission == ALLOW && lost.iter().any(|denial| overlap(acl, denial));
+    let in_force = theirs.iter().filter(|acl| !is_denied(acl)).filter_map(as_it_is);
+    let (present, kept) = (texts(&ours), texts(&Vec::from_iter(in_force)));
     plan.missing =
         wanted.into_iter().filter(|acl| !present.contains(&AclPlan::text_of(acl))).collect();
     let is_revoked = |acl: &Acl| {
@@ -289,6 +314,29 @@ mod tests {
         acls.push(Acl::allow("User:b", AclOperation::Alter, AclResource::ClusterOperations));
         let plan = compare(&[of_operator], Destination { acls, ..Destination::default() });
         assert_eq!((plan.missing, plan.revoked), (Vec::new(), Vec::new()));
+    }
+
+    #[test]
+    fn no_note_makes_an_owner_or_an_operator_an_administrator() {
+        let altering = |name| SourceAcl { operation: 7, ..reading(ALLOW, CLUSTER, name, "*") };
+        let notes =
+            compare(&["operations", "acls:pay-"].map(altering), Destination::default()).notes;
+        assert!(
+            notes[0].contains("alter the cluster's operations")
+                && notes[0].contains("--as operator")
+        );
+        assert!(
+            notes[1].contains(r#"alter the ACLs under "pay-""#) && notes[1].contains("--as owner")
+        );
+    }
+
+    #[test]
+    fn a_copied_allowance_is_revoked_once_the_source_denies_a_role_there() {
+        let of_role =
+            SourceAcl { principal: "Role:guests".to_owned(), ..reading(DENY, TOPIC, "pii", "*") };
+        let copied = Acl::allow("User:app", AclOperation::Read, AclResource::Topic("pii".into()));
+        let here = Destination { acls: vec![copied.clone()], ..Destination::default() };
+        assert_eq!(compare(&[reading(ALLOW, TOPIC, "pii", "*"), of_role], here).revoked, [copied]);
     }
 
     #[test]

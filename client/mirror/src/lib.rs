@@ -14,6 +14,7 @@
 //! | `running` | all of that at once, for `mirror run` |
 //! | `verify`, `verify_range`, `reader` | comparing both sides as a consumer sees them |
 //! | `promotion`, `promotion_calls`, `adoption`, `skipping` | the operator's changes of a topic |
+//! | `lasting_obstacles` | why a promotion would wait for ever |
 //! | `acls` | copying ACLs without widening access |
 
 mod acls;
@@ -23,6 +24,7 @@ mod context;
 mod continuity;
 mod copier;
 mod error;
+mod lasting_obstacles;
 mod offsets;
 mod options;
 mod promotion;

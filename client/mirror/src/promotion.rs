@@ -127,7 +127,12 @@ impl Mirror {
                     waiting(&error.to_string());
                     rest = None;
                 }
-                Err(error) if error.may_pass() => return Err(gave_up(error)),
+                Err(error) if error.may_pass() => {
+                    let lasting = Box::pin(self.lasting_obstacle(&topics)).await;
+                    let refused =
+                        |why| MirrorError::Refused(format!("nothing was promoted: {why}"));
+                    return Err(lasting.map_or_else(|| gave_up(error), refused));
+                }
                 Err(error) => return Err(error),
             }
             sleep(POLL_INTERVAL).await;

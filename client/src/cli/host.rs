@@ -92,7 +92,14 @@ impl HostCommand {
     /// Returns a dialler with the TLS of these settings for Kafka's protocol, if they are valid.
     #[must_use]
     pub fn kafka_dial(settings: &[(String, String)]) -> Option<Box<dyn Dial>> {
-        dial_for_any_protocol(settings)
+        dial_for_any_protocol(settings, false)
+    }
+
+    /// Like [`Self::kafka_dial`], but takes any certificate that `ssl.ca.location` has signed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn kafka_dial_to_any_host_name(settings: &[(String, String)]) -> Option<Box<dyn Dial>> {
+        dial_for_any_protocol(settings, true)
     }
 
     /// Returns a dialler for HTTP with the TLS of these settings, and the environment's proxy.

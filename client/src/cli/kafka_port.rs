@@ -60,7 +60,7 @@ fn hint(address: &str) -> String {
 
 async fn kafka_addresses(addresses: &[String], settings: &[(String, String)]) -> Vec<String> {
     sleep(PROBE_AFTER).await;
-    let Some(dial) = dial_for_any_protocol(settings) else { return Vec::new() };
+    let Some(dial) = dial_for_any_protocol(settings, false) else { return Vec::new() };
     let dial = &*dial;
     let probes = addresses.iter().map(|address| async move {
         let found = timeout(PROBE_TIME, speaks_kafka(dial, address)).await;

@@ -3,6 +3,7 @@
 //! ignored. Never reads the environment, and only
 //! `secure_dial` reads files.
 
+mod any_host_name;
 mod client;
 mod consumer;
 mod consumer_keys;
@@ -94,10 +95,12 @@ pub(crate) fn security_among(pairs: &[(String, String)]) -> Result<Option<Securi
 #[cfg(feature = "cli")]
 pub(crate) fn dial_for_any_protocol(
     pairs: &[(String, String)],
+    accepts_any_host_name: bool,
 ) -> Option<Box<dyn waymark_proto::transport::Dial>> {
     use waymark_proto::transport::TcpDial;
 
     let Some(security) = security_among(pairs).ok()? else { return Some(Box::new(TcpDial)) };
+    let security = Security { accepts_any_host_name, ..security };
     let mut dial = secure_dial::SecureDial::new(security, std::sync::Arc::new(TcpDial));
     dial.expects_http2 = false;
     Some(Box::new(dial))

@@ -15,6 +15,7 @@ use waymark_proto::secret::Secret;
 use waymark_proto::tls::{self, TlsError};
 use waymark_proto::transport::{BoxedIo, Connecting, Dial};
 
+use super::any_host_name::accept_any_host_name;
 use super::security::Security;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
@@ -44,7 +45,11 @@ pub(crate) fn read_tls(settings: &Security) -> Result<rustls::ClientConfig, TlsE
     let files = settings.certificate.as_deref().zip(settings.key.as_deref());
     let identity =
         files.map(|(certificate, key)| tls::read_key_pair(certificate, key)).transpose()?;
-    Ok(tls::client_config(roots, identity.map(Arc::new)))
+    let mut config = tls::client_config(roots.clone(), identity.map(Arc::new));
+    if settings.accepts_any_host_name && settings.ca.is_some() {
+        accept_any_host_name(&mut config, roots);
+    }
+    Ok(config)
 }
 
 fn read(settings: &Security) -> Result<Loaded, TlsError> {

@@ -17,13 +17,15 @@ use super::key::{ConfigError, Key, ValueType};
 #[non_exhaustive]
 pub struct Security {
     /// The value of `security.protocol`, if settings were read by name.
-    protocol: String,
+    pub(super) protocol: String,
     pub(crate) ca: Option<PathBuf>,
     pub(crate) certificate: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
     pub(crate) user: Option<String>,
     pub(crate) password: Option<Secret>,
     pub(crate) token_file: Option<PathBuf>,
+    /// Holds only together with `ca`: a public CA signs for anybody.
+    pub(super) accepts_any_host_name: bool,
 }
 
 impl Security {

@@ -110,7 +110,7 @@ async fn a_group_takes_its_own_rows_and_forgets_one_topic(cluster: &Cluster) {
 }
 
 /// Sends a request to every node until one accepts it, as the coordinator or the leader does.
-async fn accepted<R: Request>(
+pub(crate) async fn accepted<R: Request>(
     cluster: &Cluster,
     (request, version): (R, i16),
     code_of: impl Fn(&R::Response) -> i16,
@@ -126,7 +126,7 @@ async fn accepted<R: Request>(
 }
 
 /// Appends the value `open` to the first partition, in a transaction that does not end.
-async fn open_transaction(cluster: &Cluster, topic: &'static str) {
+pub(crate) async fn open_transaction(cluster: &Cluster, topic: &'static str) {
     let id = Some(TransactionalId("unfinished".into()));
     let init = InitProducerIdRequest::default().with_transactional_id(id.clone());
     let init = init.with_transaction_timeout_ms(600_000);

@@ -14,6 +14,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 use kafka_protocol::messages::{
     BrokerId, FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest,
 };
+use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 use waymark_client::TopicPartition;
 use waymark_proto::ids::TopicId;
@@ -28,6 +29,8 @@ const READ_COMMITTED: i8 = 1;
 /// The first version of Fetch with leader epochs, and the first with topic ids.
 const FETCH_WITH_EPOCHS: i16 = 9;
 const FETCH_BY_ID: i16 = 13;
+/// The longest pause for a quota. A smaller fetch may pass long before the refused one would.
+const LONGEST_THROTTLE: Duration = Duration::from_secs(1);
 
 /// A position to fetch from.
 #[derive(Debug, Clone)]
@@ -79,16 +82,23 @@ impl SourceCluster {
         limits: SourceFetchLimits,
     ) -> Result<Vec<Result<Fetched>>> {
         let runs = positions.chunk_by(|one, next| one.at.topic == next.at.topic);
+        let bytes = self.fetch_sizes.lock().limit(address, limits.bytes);
         let request = FetchRequest::default()
             .with_max_wait_ms(i32::try_from(limits.wait.as_millis()).unwrap_or(0))
             .with_min_bytes(1)
-            .with_max_bytes(limits.bytes)
+            .with_max_bytes(bytes)
             .with_isolation_level(READ_COMMITTED)
             .with_topics(runs.map(|run| fetch_topic(run, limits.partition_bytes)).collect());
         let has_ids = positions.iter().all(|position| position.topic_id.is_some());
         let newest = if has_ids { FETCH_BY_ID } else { FETCH_BY_ID - 1 };
         let answer = self.call(address, &request, FETCH_WITH_EPOCHS..=newest).await?;
         MirrorError::check(answer.error_code, || "fetch".to_owned())?;
+        let mut partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
+        if answer.responses.is_empty() && answer.throttle_time_ms > 0 {
+            self.wait_for_quota(address, bytes, answer.throttle_time_ms).await?;
+        } else if partitions.any(|data| data.records.as_ref().is_some_and(|all| !all.is_empty())) {
+            self.fetch_sizes.lock().note_served(address);
+        }
         let mut returned = BTreeMap::new();
         for topic in &answer.responses {
             for data in &topic.partitions {
@@ -105,6 +115,22 @@ impl SourceCluster {
         // A throttled response names no partition at all.
         let nothing = || Ok(Fetched { high_watermark: -1, ..Fetched::default() });
         Ok(positions.iter().map(|position| outcome(position).unwrap_or_else(nothing)).collect())
+    }
+
+    async fn wait_for_quota(&self, address: &str, bytes: i32, throttle_ms: i32) -> Result<()> {
+        let throttle = Duration::from_millis(throttle_ms.unsigned_abs().into());
+        if throttle > LONGEST_THROTTLE {
+            // The broker reads nothing from that connection for the whole time.
+            self.drop_connections(address);
+        }
+        sleep(throttle.min(LONGEST_THROTTLE)).await;
+        if self.fetch_sizes.lock().note_refused(address, bytes, Instant::now()) {
+            return Err(MirrorError::NotYet(format!(
+                "the quota at the source's {address} has let no batch through for a minute: raise \
+                 consumer_byte_rate of the mirror's user there"
+            )));
+        }
+        Ok(())
     }
 
     /// Looks up an end of a partition's log.

@@ -6,11 +6,13 @@
 //! | `connection`, `sasl` | frames, versions and the login |
 //! | `pool` | idle connections, and that all lead to one cluster |
 //! | `metadata` | brokers, topics and leaders |
+//! | `fetch_sizes` | fetches that a quota lets through |
 //! | `logs` | fetching, and the bounds of logs and epochs |
 //! | `groups` | groups and their committed offsets |
 //! | `settings` | the settings and sizes of topics, and ACLs |
 
 mod connection;
+mod fetch_sizes;
 mod groups;
 mod logs;
 mod metadata;

@@ -10,6 +10,7 @@ use waymark_proto::transport::Dial;
 use crate::error::{MirrorError, Result};
 
 const PROTOCOL: &str = "security.protocol";
+const IDENTIFICATION: &str = "ssl.endpoint.identification.algorithm";
 
 /// How a connection logs in.
 #[derive(Debug, Clone)]
@@ -32,6 +33,26 @@ fn unusable(why: impl std::fmt::Display) -> MirrorError {
     MirrorError::Unusable(format!("the source's setting {why}"))
 }
 
+/// Removes the setting that ends the check of host names, which no other client of ours takes.
+/// Returns whether it does end it.
+fn take_identification(settings: &mut Vec<(String, String)>) -> Result<bool> {
+    let given = settings.iter().rfind(|(key, _)| key == IDENTIFICATION);
+    let has_ca = settings.iter().any(|(key, _)| key == "ssl.ca.location");
+    let accepts_any = match given.map(|(_, value)| value.to_lowercase()).as_deref() {
+        None | Some("https") => false,
+        // Java's clients take the empty value for this.
+        Some("none" | "") if has_ca => true,
+        Some("none" | "") => {
+            let why =
+                "needs ssl.ca.location with the brokers' own CA: a public one signs for anybody";
+            return Err(unusable(format!("{IDENTIFICATION}=none {why}")));
+        }
+        Some(_) => return Err(unusable(format!("{IDENTIFICATION} must be https or none"))),
+    };
+    settings.retain(|(key, _)| key != IDENTIFICATION);
+    Ok(accepts_any)
+}
+
 impl SourceOptions {
     /// Returns the options of a source that needs no login.
     #[must_use]
@@ -44,6 +65,7 @@ impl SourceOptions {
     /// # Errors
     /// If a setting is unknown or invalid, or a password would travel in plaintext.
     pub fn from_settings(mut settings: Vec<(String, String)>) -> Result<Self> {
+        let accepts_any_host_name = take_identification(&mut settings)?;
         let value = |key: &str| {
             settings.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.clone())
         };
@@ -64,7 +86,11 @@ impl SourceOptions {
             settings.retain(|(key, _)| !own.contains(&key.as_str()));
         }
         let config = ClientConfig::from_map(settings.iter().cloned()).map_err(unusable)?;
-        let dial = HostCommand::kafka_dial(&settings).ok_or_else(|| unusable(PROTOCOL))?;
+        let dial = match accepts_any_host_name {
+            true => HostCommand::kafka_dial_to_any_host_name(&settings),
+            false => HostCommand::kafka_dial(&settings),
+        };
+        let dial = dial.ok_or_else(|| unusable(PROTOCOL))?;
         let login = match (protocol.starts_with("SASL_"), mechanism, password) {
             (false, ..) => None,
             (true, Some(mechanism), _) if mechanism == "OAUTHBEARER" => Some(SaslLogin::Token),
@@ -114,5 +140,20 @@ mod tests {
         let error = read("SASL_PLAINTEXT", "PLAIN").unwrap_err().to_string();
         assert!(error.contains("in plaintext"), "{error}");
         assert!(read("PLAINTEXT", "PLAIN").is_err(), "a credential is never dropped");
+    }
+
+    #[test]
+    fn host_names_go_unchecked_only_under_a_named_ca() {
+        let accepts_any = |value: &str, other_key: &str| {
+            take_identification(&mut vec![
+                (IDENTIFICATION.into(), value.into()),
+                (other_key.into(), "a".into()),
+            ])
+            .ok()
+        };
+        let under_ca =
+            ["none", "", "HTTPS", "off"].map(|value| accepts_any(value, "ssl.ca.location"));
+        assert_eq!(under_ca, [Some(true), Some(true), Some(false), None]);
+        assert_eq!(accepts_any("none", "client.id"), None);
     }
 }

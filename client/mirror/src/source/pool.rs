@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 use waymark_proto::tls::TlsError;
 
 use super::connection::{BrokerConnection, unreachable};
+use super::fetch_sizes::FetchSizes;
 use super::options::SourceOptions;
 use super::sasl::log_in;
 use crate::error::{MirrorError, Result};
@@ -37,6 +38,7 @@ pub(crate) struct SourceCluster {
     cluster_id: OnceLock<String>,
     /// The brokers of the last metadata.
     pub(super) brokers: Mutex<Vec<String>>,
+    pub(super) fetch_sizes: Mutex<FetchSizes>,
     /// Counts the calls that any broker can answer, so that a stale broker is not asked each time.
     turn: AtomicUsize,
     idle: Mutex<BTreeMap<String, Vec<BrokerConnection>>>,
@@ -50,6 +52,7 @@ impl SourceCluster {
             call_timeout,
             cluster_id: OnceLock::new(),
             brokers: Mutex::default(),
+            fetch_sizes: Mutex::default(),
             turn: AtomicUsize::new(0),
             idle: Mutex::default(),
             down: Mutex::default(),
@@ -90,6 +93,10 @@ impl SourceCluster {
         if of_wrong_broker.iter().any(|error| error.code() == error_code) {
             self.idle.lock().remove(address);
         }
+    }
+
+    pub(super) fn drop_connections(&self, address: &str) {
+        self.idle.lock().remove(address);
     }
 
     /// Calls the known brokers in turn, and then the bootstrap addresses, until one answers.

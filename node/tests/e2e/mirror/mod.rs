@@ -5,8 +5,10 @@
 //! | `guide` | running the commands of `docs/move-from-kafka.md` |
 //! | `from_kafka` | a move from Apache Kafka under load and kills |
 //! | `standby` | two Waymark clusters: switch, failback and bad input |
+//! | `certificates` | a source whose certificate names no host |
 //! | `verdicts` | states in which a word of success is false, and advice that deletes |
 
+mod certificates;
 mod from_kafka;
 pub(crate) mod guide;
 mod standby;

@@ -1,8 +1,14 @@
 //! Tries the mirror's words of success in states that make them false, and follows its advice.
 
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{GroupId, OffsetCommitRequest, TopicName};
+
 use super::standby::{produce, records, start_mirror, status_shows};
 use crate::cluster::{Cluster, Program, eventually};
 use crate::commands::waymark;
+use crate::slips::{accepted, open_transaction};
 
 /// Returns two single nodes, of which the second has copied ten records of each topic.
 async fn mirrored(topics: &[&str]) -> (Cluster, Cluster) {
@@ -93,4 +99,22 @@ async fn the_advice_to_copy_a_topic_anew_saves_its_records_first_and_cures() {
     assert_eq!(follow(&main, &refusal), 8);
     copy(&standby, &main, &["logs"]).await;
     assert_eq!(records(&main, "logs").len(), 15);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_promotion_that_would_wait_for_ever_names_the_transaction_or_the_offset() {
+    let (main, standby) = mirrored(&["held", "ahead"]).await;
+    open_transaction(&main, "held").await;
+    let offset = OffsetCommitRequestPartition::default().with_committed_offset(99);
+    let topic = OffsetCommitRequestTopic::default().with_name(TopicName("ahead".into()));
+    let commit = OffsetCommitRequest::default().with_group_id(GroupId("billing".into()));
+    let commit = commit.with_topics(vec![topic.with_partitions(vec![offset])]);
+    accepted(&main, (commit, 5), |response| response.topics[0].partitions[0].error_code).await;
+    for (topic, cause) in
+        [("held", "a transaction is open at offset 10"), ("ahead", "whose log ends at 10")]
+    {
+        let words = format!("mirror promote {topic} --wait 1s --from {}", main.kafka_addresses());
+        let refusal = String::from_utf8(waymark(&standby, &words, "").stderr).unwrap();
+        assert!(refusal.contains(cause) && !refusal.contains("try again"), "{refusal}");
+    }
 }

@@ -1,0 +1,61 @@
+//! Finds what holds a planned promotion up although every program at the source has stopped.
+
+use waymark_client::TopicPartition;
+use waymark_proto::v1 as wire;
+
+use crate::context::{Mirror, name_of, partition_of};
+use crate::error::Result;
+use crate::source::LogBound;
+
+impl Mirror {
+    /// Returns the cause and the cure, if another attempt would wait in vain.
+    pub(crate) async fn lasting_obstacle(&self, topics: &[wire::MirrorTopic]) -> Option<String> {
+        match self.open_transaction(topics).await {
+            Ok(None) => self.offset_beyond_the_end(topics).await,
+            found => found.ok()?,
+        }
+    }
+
+    async fn source_bound(&self, at: &TopicPartition, bound: LogBound) -> Result<i64> {
+        let topic = self.source.topic(&at.topic).await?;
+        self.source.log_bound(topic.leader(at.partition)?, at, bound).await
+    }
+
+    async fn open_transaction(&self, topics: &[wire::MirrorTopic]) -> Result<Option<String>> {
+        for topic in topics {
+            let at_source = self.source.topic(name_of(topic)).await?;
+            for number in 0..at_source.partitions().min(topic.partition_count) {
+                let (at, leader) =
+                    (TopicPartition::new(name_of(topic), number), at_source.leader(number)?);
+                let copied = partition_of(topic, number)?.high_watermark;
+                // In this order, a record that arrives in between looks like no transaction.
+                let end = self.source.log_bound(leader, &at, LogBound::HighWatermark).await?;
+                if copied < end
+                    && self.source.log_bound(leader, &at, LogBound::LastStable).await? == copied
+                {
+                    return Ok(Some(format!(
+                        "a transaction is open at offset {copied} of {at} at the source, and \
+                         nothing after it is copied. Let its producer end it, or abort it there \
+                         with kafka-transactions or `waymark transaction abort`"
+                    )));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn offset_beyond_the_end(&self, topics: &[wire::MirrorTopic]) -> Option<String> {
+        for compared in self.compare_groups(topics).await.into_iter().flatten() {
+            let Some((theirs, _)) = compared.uncopied().next() else { continue };
+            let end = self.source_bound(&theirs.at, LogBound::HighWatermark).await.ok()?;
+            if theirs.offset > end {
+                return Some(format!(
+                    "group {:?} has the offset {} in {} at the source, whose log ends at {end}, so \
+                     it is never copied. Reset that offset there, or delete it",
+                    compared.group.name, theirs.offset, theirs.at
+                ));
+            }
+        }
+        None
+    }
+}
