@@ -134,8 +134,8 @@ pub use record::{
 pub use waymark_proto::environment::{Clock, Random, SystemClock};
 pub use waymark_proto::ids::{ClusterId, TopicId};
 pub use waymark_proto::schemas::{
-    CompatibilityLevel, RegistryError, RegistryMode, SchemaDefinition, SchemaKey, SchemaReference,
-    SchemaType,
+    CompatibilityLevel, RegistryError, RegistryMode, SchemaContract, SchemaDefinition, SchemaKey,
+    SchemaReference, SchemaType,
 };
 pub use waymark_proto::secret::Secret;
 pub use waymark_proto::transport::Dial;

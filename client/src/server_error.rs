@@ -73,7 +73,7 @@ call_answers! {
     ListHistoryResponse DescribeMirrorsResponse ChangeMirrorResponse ImportBatchesResponse
     ConfirmVerifiedResponse DescribeMirroredOffsetsResponse ImportOffsetsResponse
     GetSchemaResponse ListSubjectsResponse DescribeSubjectResponse RegisterSchemaResponse
-    CheckSchemaResponse DeleteVersionsResponse AlterRegistryResponse
+    CheckSchemaResponse DeleteVersionsResponse AlterRegistryResponse GetSchemaContractResponse
     AddPartitionsResponse AlterConfigsResponse CommitOffsetsResponse CoordinatorUpdate
     CreateTopicsResponse DeleteGroupsResponse DeleteOffsetsResponse DeleteRecordsResponse
     DeleteTopicsResponse DescribeClusterResponse DescribeConfigsResponse DescribeGroupsResponse

@@ -142,6 +142,63 @@ impl SchemaReference {
     }
 }
 
+/// The metadata and the rules of a schema, each a JSON object as Confluent's clients send it. A new
+/// version inherits a part that is `None` from the version before it, and `{}` ends that.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SchemaContract {
+    /// Its tags and its properties.
+    pub metadata: Option<String>,
+    /// The rules that clients run.
+    pub rule_set: Option<String>,
+}
+
+impl SchemaContract {
+    /// Describes a contract.
+    #[must_use]
+    pub fn new(metadata: Option<String>, rule_set: Option<String>) -> Self {
+        Self { metadata, rule_set }
+    }
+
+    /// Returns whether it has neither part.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.metadata.is_none() && self.rule_set.is_none()
+    }
+
+    /// Returns each part that it has, with the name of its key in Confluent's REST API.
+    pub fn parts(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let both = [("metadata", &self.metadata), ("ruleSet", &self.rule_set)];
+        both.into_iter().filter_map(|(key, text)| Some((key, text.as_deref()?)))
+    }
+
+    /// Takes the parts that it lacks from another contract.
+    #[must_use]
+    pub fn or(self, other: &Self) -> Self {
+        let metadata = self.metadata.or_else(|| other.metadata.clone());
+        Self { metadata, rule_set: self.rule_set.or_else(|| other.rule_set.clone()) }
+    }
+
+    /// Drops the parts that are `{}`, which are never stored.
+    #[must_use]
+    pub fn without_empty_parts(self) -> Self {
+        let kept = |part: Option<String>| part.filter(|text| text != "{}");
+        Self { metadata: kept(self.metadata), rule_set: kept(self.rule_set) }
+    }
+}
+
+impl From<SchemaContract> for v1::SchemaContract {
+    fn from(SchemaContract { metadata, rule_set }: SchemaContract) -> Self {
+        Self { metadata, rule_set }
+    }
+}
+
+impl From<v1::SchemaContract> for SchemaContract {
+    fn from(v1::SchemaContract { metadata, rule_set }: v1::SchemaContract) -> Self {
+        Self { metadata, rule_set }
+    }
+}
+
 /// A schema as its author has written it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -152,6 +209,8 @@ pub struct SchemaDefinition {
     pub text: String,
     /// The schemas that it uses directly.
     pub references: Vec<SchemaReference>,
+    /// Its metadata and its rules, which are a part of its identity.
+    pub contract: SchemaContract,
 }
 
 impl SchemaDefinition {
@@ -161,7 +220,13 @@ impl SchemaDefinition {
         text: impl Into<String>,
         references: Vec<SchemaReference>,
     ) -> Self {
-        Self { schema_type, text: text.into(), references }
+        Self { schema_type, text: text.into(), references, contract: SchemaContract::default() }
+    }
+
+    /// Replaces its metadata and its rules.
+    #[must_use]
+    pub fn with_contract(self, contract: SchemaContract) -> Self {
+        Self { contract, ..self }
     }
 }
 
@@ -184,7 +249,7 @@ impl TryFrom<v1::Schema> for SchemaDefinition {
         let schema_type = named.map(|name| name.parse()).transpose()?.unwrap_or_default();
         let each = schema.references.into_iter();
         let references = each.map(|one| SchemaReference::new(one.name, one.subject, one.version));
-        Ok(Self { schema_type, text: schema.text, references: references.collect() })
+        Ok(Self::new(schema_type, schema.text, references.collect()))
     }
 }
 

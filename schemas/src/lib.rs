@@ -5,28 +5,36 @@
 //! |---|---|
 //! | `model` | references, errors and bounds |
 //! | `branches` | what the JSON of a record leaves open |
+//! | `time` | dates and times as text |
+//! | `contract` | metadata and rules |
 //! | `avro`, `protobuf`, `json` | one format each |
 
 mod avro;
 mod branches;
+mod contract;
 mod json;
 mod model;
 mod protobuf;
 #[cfg(test)]
 mod tests;
+mod time;
 
 pub use waymark_proto::schemas::SchemaType;
 
 use self::avro::AvroSchema;
 pub use self::branches::Branches;
 use self::branches::GivenBranches;
+pub use self::contract::{
+    canonical_contract, has_properties, inherited_contract, rule_for_writing,
+};
 use self::json::JsonSchema;
 use self::model::SchemaResult;
 pub use self::model::{
     DecodeOptions, DecodedValue, EncodedValue, HIDDEN_BYTES, Incompatibility, MAX_REFERENCES,
-    MAX_TEXT_BYTES, MAX_TOTAL_BYTES, Referenced, SchemaError, Sides,
+    MAX_TEXT_BYTES, MAX_TOTAL_BYTES, MapEntries, Referenced, SchemaError, Sides,
 };
 use self::protobuf::ProtobufSchema;
+pub use self::time::TimeValue;
 
 /// A parsed schema, with all that it refers to.
 #[derive(Debug)]
@@ -108,6 +116,36 @@ impl Schema {
         if let ParsedSchema::Avro(avro) = &self.0 { Some(avro.expanded()) } else { None }
     }
 
+    /// Returns a form that is the same for a schema and for Java's print of it, with which its
+    /// deserializers look a version up. Schemas that share it may still be different ones.
+    #[must_use]
+    pub fn loose_form(&self) -> String {
+        in_any_format!(self, parsed => parsed.loose_form())
+    }
+
+    /// Returns whether Java may have printed this. Only then may it be found by its loose form.
+    #[must_use]
+    pub fn may_be_reprinted(&self) -> bool {
+        if let ParsedSchema::Protobuf(protobuf) = &self.0 {
+            protobuf.may_be_reprinted()
+        } else {
+            true
+        }
+    }
+
+    /// Returns a record as JSON for a person to begin with, unless that would be too large. It may
+    /// break a constraint of a JSON Schema.
+    #[must_use]
+    pub fn example(&self) -> Option<String> {
+        in_any_format!(self, parsed => parsed.example())
+    }
+
+    /// Returns whether [`DecodeOptions::shows_times`] changes any record.
+    #[must_use]
+    pub fn has_times(&self) -> bool {
+        matches!(&self.0, ParsedSchema::Avro(avro) if avro.has_times)
+    }
+
     /// Returns a Protobuf schema as the text of a `.proto` file, or as a descriptor in Base64.
     #[must_use]
     pub fn protobuf_form(&self, is_serialized: bool) -> Option<String> {
@@ -161,16 +199,9 @@ impl Schema {
             ParsedSchema::Avro(avro) => avro.decode_with(payload, options),
             ParsedSchema::Protobuf(protobuf) => protobuf.decode_with(payload, options),
             ParsedSchema::Json(schema) => {
-                Ok(DecodedValue { json: schema.decode(payload)?, branches: Branches::new() })
+                Ok(DecodedValue::new(schema.decode(payload)?, Branches::new()))
             }
         }
-    }
-
-    /// Returns the full name of a record's Protobuf message, unless that is the first.
-    #[must_use]
-    pub fn message_of(&self, payload: &[u8]) -> Option<String> {
-        let ParsedSchema::Protobuf(protobuf) = &self.0 else { return None };
-        protobuf.message_of(payload)
     }
 
     /// Encodes JSON alone. `message` names a message of Protobuf, other than the first.

@@ -18,6 +18,9 @@ pub(crate) const MAX_STEPS: usize = 1_000_000;
 pub(crate) const MAX_RECORD_BYTES: usize = 16 << 20;
 /// What stands for bytes that are not shown.
 pub const HIDDEN_BYTES: &str = "••••";
+/// The most values of an example record, and the depth from which it leaves out what it can.
+pub(crate) const EXAMPLE_VALUES: usize = 2_000;
+pub(crate) const EXAMPLE_DEPTH: usize = 4;
 /// A check ends after so many incompatibilities.
 pub(crate) const MAX_INCOMPATIBILITIES: usize = 20;
 
@@ -37,6 +40,19 @@ pub struct DecodeOptions {
     pub hides_bytes: bool,
     /// Fills [`DecodedValue::branches`].
     pub names_branches: bool,
+    /// Shows Avro's dates and times as text, and not as their numbers.
+    pub shows_times: bool,
+    /// How the writer has counted messages. `None` counts map entries, and reports a doubt.
+    pub map_entries: Option<MapEntries>,
+}
+
+/// Whether the hidden entry of a map takes a position among Protobuf's nested messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MapEntries {
+    /// It does, as in a descriptor.
+    Counted,
+    /// It does not, as for Confluent's client on npm.
+    Skipped,
 }
 
 /// A key or a value as JSON.
@@ -47,6 +63,16 @@ pub struct DecodedValue {
     pub json: String,
     /// What encoding needs besides, to give the same value again.
     pub branches: Branches,
+    /// The full name of its Protobuf message, unless that is the first.
+    pub message: Option<String>,
+    /// The message that it is instead, if its writer has skipped map entries.
+    pub other_message: Option<String>,
+}
+
+impl DecodedValue {
+    pub(crate) fn new(json: String, branches: Branches) -> Self {
+        Self { json, branches, message: None, other_message: None }
+    }
 }
 
 /// A key or a value as bytes.

@@ -25,6 +25,7 @@ const FILES: &[(&str, &str)] = files! {
     "pages/groups.js" "pages/login.js" "pages/messages.js" "pages/nodes.js" "pages/overview.js"
     "pages/produce.js" "pages/record.js" "pages/reset.js" "pages/topic.js" "pages/topic-dialogs.js"
     "pages/topics.js" "pages/mirrors.js" "pages/schemas.js" "pages/subject.js" "difference.js"
+    "pages/register-schema.js"
     "pages/search-form.js" "search.js" "pages/share-group.js" "components/settings.js"
     "pages/transactions.js" "pages/audit.js" "sign-on.js" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js"
 };

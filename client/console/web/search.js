@@ -37,7 +37,7 @@ function filterCondition(by, text) {
 
 /** @param {string} topic */
 export function searchRequest(topic) {
-  const { from = '', at = '', partition, by = '', q, latest, key_as: keyAs, value_as: valueAs, columns = '' } = route().params;
+  const { from = '', at = '', partition, by = '', q, latest, key_as: keyAs, value_as: valueAs, map_entries: mapEntries, columns = '' } = route().params;
   const start = ['time', 'offset'].includes(from) ? { [from]: Number(at) } : from === 'group' ? { group: at } : from || 'newest';
   return {
     topic,
@@ -47,6 +47,7 @@ export function searchRequest(topic) {
     once_per_partition: Boolean(latest),
     key_as: keyAs,
     value_as: valueAs,
+    map_entries: mapEntries,
     columns: columns.split(',').map((column) => column.trim()).filter(Boolean),
   };
 }
@@ -56,8 +57,8 @@ export const exportLink = (topic, format) => `api/v1/records/export${query({ for
 
 /** Returns the options of `consume` that show a record as the page does. */
 export function decodingOptions() {
-  const { key_as: keyAs, value_as: valueAs } = route().params;
-  return { decode: true, 'key-as': keyAs, 'value-as': valueAs, output: 'json' };
+  const { key_as: keyAs, value_as: valueAs, map_entries: mapEntries } = route().params;
+  return { decode: true, 'key-as': keyAs, 'value-as': valueAs, 'map-entries': mapEntries, output: 'json' };
 }
 
 /** @param {Topic} topic */

@@ -54,7 +54,7 @@ interface Settings { version?: number; settings: Setting[]; dead_letter_problem?
 /** A key or a value. It is null if the record has none. `stored` has the bytes from which it was converted. */
 type Part = Maybe<{
   text?: string; base64?: string; size?: number; truncated?: boolean; masked?: boolean; hidden?: boolean;
-  schema?: { id: number; subject: Maybe<string>; version: Maybe<number>; message: Maybe<string>; branches?: Record<string, string> };
+  schema?: { id: number; subject: Maybe<string>; version: Maybe<number>; message: Maybe<string>; other_message?: string; branches?: Record<string, string> };
   stored?: { base64: string; size: number }; problem?: string;
 }>;
 interface LogRecord {
@@ -67,13 +67,16 @@ interface Undecoded { partition: number; offset: number; message: string }
 interface SearchLine {
   record?: LogRecord; problem?: { partition: number; message: string }; error?: Failure; cursor?: number[][]; undecoded?: Maybe<Undecoded>;
   progress?: { read: number; total: number; bytes: number }; tail?: { read: number; skipped: number; silent_partitions: number };
+  unseen_fields?: string[];
 }
 
 interface SubjectRules { level: string; own_level: boolean; mode: string }
 interface VersionRow { version: number; id: number; type: string; deleted: boolean; author: string; time_ms: number }
 interface SubjectRow { name: string; latest: Maybe<VersionRow>; versions: number; deleted_versions: number; rules: SubjectRules }
 interface Subject extends Page<VersionRow> { rules: SubjectRules }
-interface SchemaText { id: number; text: string; references: { name: string; subject: string; version: number }[] }
+interface SchemaText {
+  id: number; text: string; references: { name: string; subject: string; version: number }[]; metadata: Maybe<string>; rule_set: Maybe<string>;
+}
 
 interface LagSum {
   lag: Maybe<number>; lag_ms: Maybe<number>; loss_in_ms: Maybe<number>; lost_records: number; partitions: number;

@@ -11,7 +11,7 @@
 //! - `topic_status`, `records`, `metrics`: logs, their records and their throughput, for consoles.
 //! - `transactions` lists, describes and aborts transactions.
 //! - `mirror_status` describes mirror topics; `mirror_calls` serves the process that fills them.
-//! - `schemas` reads and changes the schema registry.
+//! - `schemas` reads and changes the schema registry, and `schema_contracts` its contracts.
 //! - `audit` enables and disables the audit topic; `audit_search` finds its records.
 //! - `backup` reads the files of a shard.
 //! - `limits`: the limits of tenants, and their use.
@@ -52,6 +52,7 @@ mod offsets;
 mod records;
 mod roles;
 mod rotation;
+mod schema_contracts;
 mod schemas;
 mod several_calls;
 mod topic_defaults;

@@ -3,7 +3,8 @@
 use tonic::transport::Channel;
 use uuid::Uuid;
 use waymark_proto::schemas::{
-    CompatibilityLevel, RegistryError, RegistryMode, SchemaDefinition, SchemaKey, SchemaType,
+    CompatibilityLevel, RegistryError, RegistryMode, SchemaContract, SchemaDefinition, SchemaKey,
+    SchemaType,
 };
 use waymark_proto::v1 as wire;
 use wire::schema_service_client::SchemaServiceClient;
@@ -11,7 +12,7 @@ use wire::schema_service_client::SchemaServiceClient;
 use super::Admin;
 use super::access::call;
 use crate::connections::NodeLink;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorCode, Result};
 
 /// A schema with all that is needed to parse it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +22,7 @@ pub struct RegisteredSchema {
     pub id: i32,
     /// The GUID by which their headers name it.
     pub guid: Uuid,
-    /// Its type, its text and its references.
+    /// Its type, its text, its references and its contract.
     pub definition: SchemaDefinition,
     /// The name and the text of all that it refers to, each after those that it needs.
     pub dependencies: Vec<(String, String)>,
@@ -175,8 +176,15 @@ impl Admin {
             SchemaKey::Guid(guid) => (0, guid.into()),
         };
         let request = wire::GetSchemaRequest { id, guid: guid.into(), is_verbatim };
-        let answer = call!(self, "reading a schema", get_schema, request);
+        let (answer, contract) = match self.get_schema_contract(request.clone()).await {
+            // While one node lacks the call, no schema has a contract.
+            Err(error) if error.is(ErrorCode::Unsupported) => {
+                (call!(self, "reading a schema", get_schema, request), SchemaContract::default())
+            }
+            found => found?,
+        };
         let definition = SchemaDefinition::try_from(answer.schema.unwrap_or_default());
+        let definition = definition.map(|schema| schema.with_contract(contract));
         Ok(RegisteredSchema {
             id: answer.id,
             guid: Uuid::from_slice(&answer.guid).unwrap_or_default(),
@@ -220,9 +228,9 @@ impl Admin {
         subject: &str,
         schema: &SchemaDefinition,
     ) -> Result<SchemaVersion> {
-        let (subject, schema) = (subject.to_owned(), Some(schema.into()));
-        self.import_schema(wire::RegisterSchemaRequest { subject, schema, ..Default::default() })
-            .await
+        let (subject, given) = (subject.to_owned(), Some(schema.into()));
+        let request = wire::RegisterSchemaRequest { subject, schema: given, ..Default::default() };
+        self.import_schema_with(request, schema.contract.clone()).await
     }
 
     /// Like [`Self::register_schema`], with the id and the version of another registry.
@@ -235,7 +243,20 @@ impl Admin {
         version(answer.version.unwrap_or_default())
     }
 
-    /// Returns why a subject would refuse a schema, and registers nothing.
+    /// Like [`Self::import_schema`], with metadata and rules.
+    #[doc(hidden)]
+    pub async fn import_schema_with(
+        &self,
+        request: wire::RegisterSchemaRequest,
+        contract: SchemaContract,
+    ) -> Result<SchemaVersion> {
+        if contract.is_empty() {
+            return self.import_schema(request).await;
+        }
+        version(self.register_schema_contract(request, contract).await?)
+    }
+
+    /// Returns why a subject would refuse a schema, and registers nothing. Ignores its contract.
     pub async fn check_schema(
         &self,
         subject: &str,

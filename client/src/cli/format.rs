@@ -162,6 +162,8 @@ pub struct JsonRecord<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     key_message: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    key_other_message: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     key_branches: Option<&'a Branches>,
     /// `produce` refuses this field, so the text of a number never replaces its bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -175,6 +177,8 @@ pub struct JsonRecord<'a> {
     value_error: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_message: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_other_message: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_branches: Option<&'a Branches>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -230,6 +234,7 @@ impl<'a> JsonRecord<'a> {
             key_schema_id: None,
             key_error: None,
             key_message: None,
+            key_other_message: None,
             key_branches: None,
             key_as: None,
             value: value.map(JsonContent::Text),
@@ -237,6 +242,7 @@ impl<'a> JsonRecord<'a> {
             value_schema_id: None,
             value_error: None,
             value_message: None,
+            value_other_message: None,
             value_branches: None,
             value_as: None,
             headers: headers.collect(),
@@ -271,12 +277,14 @@ impl<'a> From<&'a ShownRecord> for JsonRecord<'a> {
             key_schema_id: key.and_then(ShownPart::schema).map(|schema| schema.id),
             key_error: key.and_then(ShownPart::problem),
             key_message: key.and_then(|part| part.message.as_deref()),
+            key_other_message: key.and_then(|part| part.other_message.as_deref()),
             key_branches: branches(key),
             key_as: key.and_then(ShownPart::shown_as),
             value: decoded(value).or(plain.value),
             value_schema_id: value.and_then(ShownPart::schema).map(|schema| schema.id),
             value_error: value.and_then(ShownPart::problem),
             value_message: value.and_then(|part| part.message.as_deref()),
+            value_other_message: value.and_then(|part| part.other_message.as_deref()),
             value_branches: branches(value),
             value_as: value.and_then(ShownPart::shown_as),
             masked: all.any(|part| part.is_masked),

@@ -118,6 +118,7 @@ use waymark_proto::v1::offset_service_server::OffsetServiceServer;
 use waymark_proto::v1::produce_service_server::ProduceServiceServer;
 use waymark_proto::v1::record_service_server::RecordServiceServer;
 use waymark_proto::v1::rotation_service_server::RotationServiceServer;
+use waymark_proto::v1::schema_contract_service_server::SchemaContractServiceServer;
 use waymark_proto::v1::schema_service_server::SchemaServiceServer;
 use waymark_proto::v1::share_service_server::ShareServiceServer;
 use waymark_proto::v1::topic_defaults_service_server::TopicDefaultsServiceServer;
@@ -189,7 +190,7 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 23] = [
+pub const SERVICES: [&str; 24] = [
     "waymark.v1.AccessService",
     "waymark.v1.AppService",
     "waymark.v1.AtomicWriteService",
@@ -208,6 +209,7 @@ pub const SERVICES: [&str; 23] = [
     "waymark.v1.ProduceService",
     "waymark.v1.RecordService",
     "waymark.v1.RotationService",
+    "waymark.v1.SchemaContractService",
     "waymark.v1.SchemaService",
     "waymark.v1.ShareService",
     "waymark.v1.TopicDefaultsService",
@@ -262,6 +264,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(ProduceServiceServer))
         .add_service(served!(RecordServiceServer))
         .add_service(served!(RotationServiceServer))
+        .add_service(served!(SchemaContractServiceServer))
         .add_service(served!(SchemaServiceServer))
         .add_service(served!(ShareServiceServer))
         .add_service(served!(TopicDefaultsServiceServer))

@@ -187,6 +187,11 @@ const METHODS: &[(&str, Method)] = &[
     ("/waymark.v1.RotationService/RevokeCertificate", here("revoke_certificate", true)),
     ("/waymark.v1.RotationService/RotatePassword", here("rotate_password", true)),
     ("/waymark.v1.RotationService/UnrevokeCertificate", here("unrevoke_certificate", true)),
+    ("/waymark.v1.SchemaContractService/GetSchemaContract", read("get_schema_contract")),
+    (
+        "/waymark.v1.SchemaContractService/RegisterSchemaContract",
+        change("register_schema_contract"),
+    ),
     ("/waymark.v1.SchemaService/AlterRegistry", change("alter_registry")),
     ("/waymark.v1.SchemaService/CheckSchema", read("check_schema")),
     ("/waymark.v1.SchemaService/DeleteVersions", change("delete_versions")),

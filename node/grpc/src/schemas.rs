@@ -1,7 +1,8 @@
-//! The schema service: schemas, subjects and their settings.
+//! The schema services: schemas with their contracts, subjects and their settings.
 
 use std::str::FromStr;
 
+use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use waymark_macros::async_impl;
 use waymark_node_broker::schemas::{
@@ -10,9 +11,10 @@ use waymark_node_broker::schemas::{
 use waymark_node_state::schemas::{ImportedVersion, SubjectSettings};
 use waymark_proto::failure::Failure;
 use waymark_proto::schemas::{
-    RegistryError, SchemaDefinition, SchemaKey, SchemaReference, UnknownName,
+    RegistryError, SchemaContract, SchemaDefinition, SchemaKey, SchemaReference, UnknownName,
 };
 use waymark_proto::v1;
+use waymark_proto::v1::schema_contract_service_server::SchemaContractService;
 use waymark_proto::v1::schema_service_server::SchemaService;
 
 use super::Api;
@@ -74,6 +76,85 @@ fn subject(subject: SubjectSummary) -> v1::Subject {
     }
 }
 
+impl Api {
+    async fn schema_with_contract(
+        &self,
+        request: &v1::GetSchemaRequest,
+        deadline: Instant,
+    ) -> Result<(v1::GetSchemaResponse, SchemaContract), Status> {
+        let by_guid =
+            guid(&request.guid)?.map(|guid| SchemaKey::Guid(uuid::Uuid::from_bytes(guid)));
+        let key = by_guid.unwrap_or(SchemaKey::Id(request.id));
+        let (id, stored) = self.guard.schema(key, deadline).await.map_err(whole_call)?;
+        let mut schema = v1::Schema::from(&stored.definition);
+        if !request.is_verbatim {
+            schema.text =
+                self.guard.schema_text(&stored, false, deadline).await.map_err(whole_call)?;
+        }
+        let needed = self.guard.schema_dependencies(&stored).map_err(whole_call)?.into_iter();
+        let needed = needed
+            .map(|(name, used)| v1::SchemaDependency { name, text: used.definition.text.clone() });
+        let versions = self.guard.versions_with(id, None).await.map_err(whole_call)?;
+        let found = v1::GetSchemaResponse {
+            failure: None,
+            id,
+            guid: stored.guid.to_vec().into(),
+            schema: Some(schema),
+            dependencies: needed.collect(),
+            versions: versions.into_iter().take(MOST_VERSIONS).map(version).collect(),
+        };
+        Ok((found, stored.definition.contract.clone()))
+    }
+
+    async fn register(
+        &self,
+        request: v1::RegisterSchemaRequest,
+        contract: SchemaContract,
+        deadline: Instant,
+    ) -> Result<Response<v1::RegisterSchemaResponse>, Status> {
+        let number = Some(request.version).filter(|number| *number != 0);
+        let imported =
+            ImportedVersion { id: request.id, version: number, is_deleted: request.is_deleted };
+        let is_import = request.id != 0 || number.is_some() || request.is_deleted;
+        let registration = NewSchema {
+            subject: request.subject,
+            schema: definition(request.schema)?.with_contract(contract),
+            expected_number: None,
+            imported: is_import.then_some(imported),
+            guid: guid(&request.guid)?,
+        };
+        let registered = self.guard.register_schema(&registration, deadline).await;
+        Ok(Response::new(v1::RegisterSchemaResponse {
+            failure: None,
+            version: Some(version(registered.map_err(whole_call)?)),
+        }))
+    }
+}
+
+#[async_impl]
+impl SchemaContractService for Api {
+    async fn get_schema_contract(
+        &self,
+        request: Request<v1::GetSchemaContractRequest>,
+    ) -> Result<Response<v1::GetSchemaContractResponse>, Status> {
+        let (call, request) = CallContext::split(request);
+        let wanted = request.schema.unwrap_or_default();
+        let (schema, contract) = self.schema_with_contract(&wanted, call.deadline).await?;
+        let (schema, contract) = (Some(schema), Some(contract.into()));
+        Ok(Response::new(v1::GetSchemaContractResponse { failure: None, schema, contract }))
+    }
+
+    async fn register_schema_contract(
+        &self,
+        request: Request<v1::RegisterSchemaContractRequest>,
+    ) -> Result<Response<v1::RegisterSchemaResponse>, Status> {
+        let (call, request) = CallContext::split(request);
+        let v1::SchemaContract { metadata, rule_set } = request.contract.unwrap_or_default();
+        let contract = SchemaContract::new(metadata, rule_set);
+        self.register(request.registration.unwrap_or_default(), contract, call.deadline).await
+    }
+}
+
 #[async_impl]
 impl SchemaService for Api {
     async fn get_schema(
@@ -81,27 +162,7 @@ impl SchemaService for Api {
         request: Request<v1::GetSchemaRequest>,
     ) -> Result<Response<v1::GetSchemaResponse>, Status> {
         let (call, request) = CallContext::split(request);
-        let by_guid =
-            guid(&request.guid)?.map(|guid| SchemaKey::Guid(uuid::Uuid::from_bytes(guid)));
-        let key = by_guid.unwrap_or(SchemaKey::Id(request.id));
-        let (id, stored) = self.guard.schema(key, call.deadline).await.map_err(whole_call)?;
-        let mut schema = v1::Schema::from(&stored.definition);
-        if !request.is_verbatim {
-            schema.text =
-                self.guard.schema_text(&stored, false, call.deadline).await.map_err(whole_call)?;
-        }
-        let needed = self.guard.schema_dependencies(&stored).map_err(whole_call)?.into_iter();
-        let needed = needed
-            .map(|(name, used)| v1::SchemaDependency { name, text: used.definition.text.clone() });
-        let versions = self.guard.versions_with(id, None).await.map_err(whole_call)?;
-        Ok(Response::new(v1::GetSchemaResponse {
-            failure: None,
-            id,
-            guid: stored.guid.to_vec().into(),
-            schema: Some(schema),
-            dependencies: needed.collect(),
-            versions: versions.into_iter().take(MOST_VERSIONS).map(version).collect(),
-        }))
+        Ok(Response::new(self.schema_with_contract(&request, call.deadline).await?.0))
     }
 
     async fn list_subjects(
@@ -138,22 +199,7 @@ impl SchemaService for Api {
         request: Request<v1::RegisterSchemaRequest>,
     ) -> Result<Response<v1::RegisterSchemaResponse>, Status> {
         let (call, request) = CallContext::split(request);
-        let number = Some(request.version).filter(|number| *number != 0);
-        let imported =
-            ImportedVersion { id: request.id, version: number, is_deleted: request.is_deleted };
-        let is_import = request.id != 0 || number.is_some() || request.is_deleted;
-        let registration = NewSchema {
-            subject: request.subject,
-            schema: definition(request.schema)?,
-            expected_number: None,
-            imported: is_import.then_some(imported),
-            guid: guid(&request.guid)?,
-        };
-        let registered = self.guard.register_schema(&registration, call.deadline).await;
-        Ok(Response::new(v1::RegisterSchemaResponse {
-            failure: None,
-            version: Some(version(registered.map_err(whole_call)?)),
-        }))
+        self.register(request, SchemaContract::default(), call.deadline).await
     }
 
     async fn check_schema(

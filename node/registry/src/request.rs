@@ -1,8 +1,6 @@
 //! Reads the query and the body of a request. What would change the meaning of a schema, and is not
 //! supported, is refused: a dropped rule could leave a field unencrypted.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
@@ -12,7 +10,7 @@ use serde_json::value::RawValue;
 use tokio::time::Instant;
 use waymark_node_broker::access::Guard;
 use waymark_proto::schemas::RegistryError::{InvalidSchema, InvalidSubject, InvalidVersion};
-use waymark_proto::schemas::{SchemaDefinition, SchemaReference};
+use waymark_proto::schemas::{SchemaContract, SchemaDefinition, SchemaReference};
 
 use crate::errors::RestError;
 
@@ -22,7 +20,7 @@ pub(crate) type Answered<T = Value> = Result<T, RestError>;
 /// A request of a caller that has logged in.
 pub(crate) struct RestCall<'a> {
     pub(crate) guard: &'a Guard,
-    pub(crate) query: BTreeMap<String, String>,
+    pub(crate) query: Vec<(String, String)>,
     pub(crate) body: Bytes,
     pub(crate) deadline: Instant,
 }
@@ -37,8 +35,8 @@ pub(crate) struct SchemaBody {
     pub(crate) id: Option<i32>,
     pub(crate) version: Option<i32>,
     pub(crate) guid: Option<String>,
-    metadata: Option<Contract>,
-    rule_set: Option<Contract>,
+    metadata: Option<Box<RawValue>>,
+    rule_set: Option<Box<RawValue>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -46,21 +44,6 @@ struct ReferenceBody {
     name: String,
     subject: String,
     version: i32,
-}
-
-/// The metadata or the rules of a data contract. Some clients send one whose parts are all empty.
-pub(crate) type Contract = BTreeMap<String, Box<RawValue>>;
-
-pub(crate) fn refuse_contracts<'a>(
-    given: impl IntoIterator<Item = &'a Option<Contract>>,
-) -> Answered<()> {
-    let mut parts = given.into_iter().flatten().flat_map(Contract::values);
-    if parts.any(|part| !["null", "{}", "[]"].contains(&part.get())) {
-        return Err(InvalidSchema
-            .because("metadata and rules are not supported: leave them out")
-            .into());
-    }
-    Ok(())
 }
 
 /// Returns a subject's name without the default context, which is the only one.
@@ -91,8 +74,18 @@ pub(crate) fn version(text: &str) -> Answered<Option<i32>> {
 }
 
 impl SchemaBody {
+    pub(crate) fn contract(&self) -> SchemaContract {
+        let text = |part: Option<&RawValue>| part.map(|json| json.get().to_owned());
+        SchemaContract::new(text(self.metadata.as_deref()), text(self.rule_set.as_deref()))
+    }
+
+    /// Returns whether it gives the newest version's schema another contract.
+    pub(crate) fn has_only_contract(&self) -> bool {
+        self.schema.as_deref().is_none_or(|text| text.trim().is_empty())
+            && !self.contract().is_empty()
+    }
+
     pub(crate) fn definition(&self) -> Answered<SchemaDefinition> {
-        refuse_contracts([&self.metadata, &self.rule_set])?;
         let text = self.schema.clone().filter(|text| !text.trim().is_empty());
         let text = text.ok_or_else(|| {
             InvalidSchema.because("Empty schema: give its text in the field \"schema\"")
@@ -105,7 +98,8 @@ impl SchemaBody {
         };
         let references =
             self.references.iter().flatten().map(reference).collect::<Answered<_>>()?;
-        Ok(SchemaDefinition::new(schema_type.unwrap_or_default(), text, references))
+        let schema = SchemaDefinition::new(schema_type.unwrap_or_default(), text, references);
+        Ok(schema.with_contract(self.contract()))
     }
 }
 
@@ -116,7 +110,11 @@ impl RestCall<'_> {
     }
 
     pub(crate) fn text(&self, name: &str) -> &str {
-        self.query.get(name).map_or("", String::as_str)
+        self.texts(name).last().unwrap_or_default()
+    }
+
+    pub(crate) fn texts(&self, name: &str) -> impl Iterator<Item = &str> {
+        self.query.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// Returns the part of a list that `offset` and `limit` select.
@@ -146,12 +144,10 @@ mod tests {
     }
 
     #[test]
-    fn rules_and_contexts_are_refused_and_not_dropped() {
-        assert!(
-            definition(r#"{"schema":"1","metadata":{"tags":null,"sensitive":[]},"ruleSet":null}"#)
-                .is_ok()
-        );
-        assert!(definition(r#"{"schema":"1","ruleSet":{"domainRules":[{}]}}"#).is_err());
+    fn neither_a_contract_nor_a_context_is_dropped() {
+        let schema = definition(r#"{"schema":"1","metadata":null,"ruleSet":{"new":[1]}}"#).ok();
+        let contract = SchemaContract::new(None, Some(r#"{"new":[1]}"#.to_owned()));
+        assert_eq!(schema.unwrap().contract, contract);
         assert_eq!([":.:a", ":.test:a"].map(|name| subject(name).ok()), [Some("a"), None]);
     }
 }

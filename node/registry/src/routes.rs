@@ -67,6 +67,7 @@ async fn of_subject(call: &RestCall<'_>, method: &str, name: &str, path: &[&str]
     match (method, path) {
         ("POST", []) => call.look_up(name).await,
         ("DELETE", []) => call.delete_subject(name).await,
+        ("GET", ["metadata"]) => call.version_with_properties(name).await,
         ("GET", ["versions"]) => call.list_versions(name).await,
         ("POST", ["versions"]) => call.register(name).await,
         ("GET", ["versions", number]) => {

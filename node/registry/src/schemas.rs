@@ -5,14 +5,14 @@ use std::sync::Arc;
 use serde_json::json;
 use uuid::Uuid;
 use waymark_node_broker::schemas::SubjectVersion;
-use waymark_node_state::schemas::StoredSchema;
-use waymark_proto::schemas::RegistryError::{SchemaNotFound, TooLarge};
+use waymark_node_state::schemas::{StoredSchema, schema_bytes};
+use waymark_proto::schemas::RegistryError::{InvalidSchema, SchemaNotFound, TooLarge};
 use waymark_proto::schemas::{SchemaKey, SchemaType};
 
 use crate::request::{Answered, RestCall, subject};
 
 /// The most bytes of the schemas in one response.
-const LISTED_BYTES: usize = 16 << 20;
+const LISTED_BYTES: u64 = 16 << 20;
 
 pub(crate) fn id(text: &str) -> Answered<SchemaKey> {
     Ok(SchemaKey::Id(
@@ -46,6 +46,9 @@ impl RestCall<'_> {
         if !definition.references.is_empty() {
             let each = definition.references.iter();
             fields["references"] = each.map(|one| json!({ "name": one.name, "subject": one.subject, "version": one.version })).collect();
+        }
+        for (key, text) in definition.contract.parts() {
+            fields[key] = serde_json::from_str(text).map_err(|why| InvalidSchema.because(why))?;
         }
         Ok(fields)
     }
@@ -96,7 +99,7 @@ impl RestCall<'_> {
             versions = by_subject.filter_map(|own| own.last().cloned()).collect();
         }
         let versions = self.page(versions);
-        let bytes: usize = versions.iter().map(|one| one.schema.definition.text.len()).sum();
+        let bytes: u64 = versions.iter().map(|one| schema_bytes(&one.schema)).sum();
         if bytes > LISTED_BYTES {
             let why = "the list has more than 16 MiB: give subjectPrefix, or offset and limit";
             return Err(TooLarge.because(why).into());

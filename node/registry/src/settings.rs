@@ -1,14 +1,31 @@
 //! The routes under `/config` and `/mode`. An empty subject is the whole registry.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::json;
+use serde_json::value::RawValue;
 use waymark_node_broker::schemas::SettingsChange;
 use waymark_proto::schemas::RegistryError::{
-    InvalidLevel, InvalidMode, LevelNotSet, ModeNotSet, NotPermitted, SubjectNotFound,
+    InvalidLevel, InvalidMode, InvalidSchema, LevelNotSet, ModeNotSet, NotPermitted,
+    SubjectNotFound,
 };
 use waymark_proto::schemas::{CompatibilityLevel, RegistryError, RegistryMode};
 
-use crate::request::{Answered, Contract, RestCall, refuse_contracts};
+use crate::request::{Answered, RestCall};
+
+/// Metadata or rules for all versions. Some clients send one whose parts are all empty.
+type Contract = BTreeMap<String, Box<RawValue>>;
+
+fn refuse_contracts(given: [&Option<Contract>; 4]) -> Answered<()> {
+    let mut parts = given.into_iter().flatten().flat_map(Contract::values);
+    if parts.any(|part| !["null", "{}", "[]"].contains(&part.get())) {
+        let why = "default and overriding metadata and rules are not supported: give them to a \
+            version, from which the later ones inherit them";
+        return Err(InvalidSchema.because(why).into());
+    }
+    Ok(())
+}
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]

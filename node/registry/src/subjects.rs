@@ -9,6 +9,7 @@ use waymark_node_state::schemas::ImportedVersion;
 use waymark_proto::schemas::RegistryError::{
     InvalidSchema, SubjectNotSoftDeleted, SubjectSoftDeleted, VersionSoftDeleted,
 };
+use waymark_proto::schemas::SchemaDefinition;
 
 use crate::request::{Answered, RestCall, SchemaBody, subject, version};
 use crate::schemas::guid_text;
@@ -59,6 +60,24 @@ impl RestCall<'_> {
         self.version_json(&found.await?).await
     }
 
+    pub(crate) async fn version_with_properties(&self, name: &str) -> Answered {
+        let wanted = Vec::from_iter(self.texts("key").zip(self.texts("value")));
+        let view = self.guard.subject(name, self.deadline).await?;
+        self.version_json(view.with_properties(&wanted, self.has_flag("deleted"))?).await
+    }
+
+    async fn schema_to_register(
+        &self,
+        name: &str,
+        body: &SchemaBody,
+    ) -> Answered<SchemaDefinition> {
+        if !body.has_only_contract() {
+            return body.definition();
+        }
+        let view = self.guard.subject(name, self.deadline).await?;
+        Ok(view.version(None, false)?.schema.definition.clone().with_contract(body.contract()))
+    }
+
     pub(crate) async fn register(&self, name: &str) -> Answered {
         let body: SchemaBody = self.json()?;
         let [id, number] = [body.id, body.version].map(|given| given.filter(|given| *given > 0));
@@ -66,7 +85,7 @@ impl RestCall<'_> {
             body.guid.as_deref().filter(|guid| !guid.is_empty()).map(Uuid::parse_str).transpose();
         let registration = NewSchema {
             subject: name.to_owned(),
-            schema: body.definition()?,
+            schema: self.schema_to_register(name, &body).await?,
             expected_number: number.filter(|_| id.is_none()),
             imported: id.map(|id| ImportedVersion { id, version: number, is_deleted: false }),
             guid: guid
@@ -74,6 +93,11 @@ impl RestCall<'_> {
                 .map(Uuid::into_bytes),
         };
         let new = self.guard.register_schema(&registration, self.deadline).await?;
+        let (given, stored) = (body.contract(), &new.schema.definition.contract);
+        if body.has_only_contract() || given.clone().or(stored) != given {
+            // The client learns what the version has inherited.
+            return self.version_json(&new).await;
+        }
         // Without the text, which a client would cache in place of the form that it has sent.
         Ok(json!({ "id": new.stored.id, "guid": guid_text(&new.schema), "version": new.number }))
     }

@@ -63,11 +63,13 @@ pub enum Feature {
     Allowances,
     /// The cluster has defaults for the settings of topics.
     TopicDefaults,
+    /// A schema may have metadata and rules.
+    SchemaContracts,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -94,6 +96,7 @@ impl Feature {
         Self::LetterAuthors,
         Self::Allowances,
         Self::TopicDefaults,
+        Self::SchemaContracts,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -126,6 +129,7 @@ impl Feature {
             Self::LetterAuthors => "letter-authors",
             Self::Allowances => "allowances",
             Self::TopicDefaults => "topic-defaults",
+            Self::SchemaContracts => "schema-contracts",
         }
     }
 
@@ -177,6 +181,7 @@ impl Feature {
             Self::LetterAuthors => "dead letters keep to the rights and limits of their author",
             Self::Allowances => "no team can use up groups, producers or schemas for the others",
             Self::TopicDefaults => "one setting, such as retention, may hold for all topics",
+            Self::SchemaContracts => "a schema may have metadata and rules",
         }
     }
 

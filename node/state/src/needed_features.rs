@@ -4,6 +4,7 @@ use super::access::{AccessChange, Acl};
 use super::command::{CatalogCommand, Command, PartitionRole, TopologyChange};
 use super::feature::{Feature, Features};
 use super::groups::GroupChange;
+use super::schemas::{SchemaChange, SchemaEntry};
 use super::share::{ShareChange, ShareEntry};
 use super::tiering::TieringStep;
 use super::topic_config::KeySet;
@@ -126,6 +127,21 @@ impl AccessChange {
     }
 }
 
+impl SchemaEntry {
+    /// Returns the feature that must be active before a node proposes this entry.
+    #[must_use]
+    pub fn feature(&self) -> Feature {
+        match &self.change {
+            SchemaChange::Register(new) if !new.schema.definition.contract.is_empty() => {
+                Feature::SchemaContracts
+            }
+            SchemaChange::Register(_) | SchemaChange::Delete { .. } | SchemaChange::Settings(_) => {
+                Feature::Schemas
+            }
+        }
+    }
+}
+
 impl CatalogCommand {
     fn feature(&self) -> Option<Feature> {
         let is_for_kafka = match self {
@@ -146,7 +162,7 @@ impl CatalogCommand {
                 return inner.feature().max(Some(Feature::Teams));
             }
             Self::AuditedFairly(_, inner) => return inner.feature().max(Some(Feature::Allowances)),
-            Self::Schema(_) => return Some(Feature::Schemas),
+            Self::Schema(entry) => return Some(entry.feature()),
             Self::Mirror { .. } => return Some(Feature::Mirror),
             Self::ScatterSlots => return Some(Feature::ScatteredSlots),
             Self::Topology(TopologyChange::DeclareLost { .. }) => {

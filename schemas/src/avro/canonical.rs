@@ -18,21 +18,34 @@ pub(super) fn print(
     root: &AvroType,
     is_inlined: fn(&AvroType) -> bool,
 ) -> SchemaResult<String> {
-    let mut printer =
-        AvroPrinter { types, is_inlined, defined: BTreeSet::new(), out: String::new() };
-    printer.defined.extend(root.name.as_deref());
-    printer.definition(root, 0)?;
-    Ok(printer.out)
+    AvroPrinter::new(types, is_inlined).whole(root)
+}
+
+/// Prints all types, and the default of a float or a double as the number that Java reads in it.
+/// This form is not stored.
+pub(super) fn print_loosely(types: &AvroTypes) -> SchemaResult<String> {
+    AvroPrinter { is_loose: true, ..AvroPrinter::new(types, |_| true) }.whole(types.root())
 }
 
 struct AvroPrinter<'a> {
     types: &'a AvroTypes,
     is_inlined: fn(&AvroType) -> bool,
     defined: BTreeSet<&'a str>,
+    is_loose: bool,
     out: String,
 }
 
-impl AvroPrinter<'_> {
+impl<'a> AvroPrinter<'a> {
+    fn new(types: &'a AvroTypes, is_inlined: fn(&AvroType) -> bool) -> Self {
+        Self { types, is_inlined, defined: BTreeSet::new(), is_loose: false, out: String::new() }
+    }
+
+    fn whole(mut self, root: &'a AvroType) -> SchemaResult<String> {
+        self.defined.extend(root.name.as_deref());
+        self.definition(root, 0)?;
+        Ok(self.out)
+    }
+
     fn mention(&mut self, id: AvroId, depth: usize) -> SchemaResult<()> {
         let mentioned = &self.types[id];
         match &mentioned.name {
@@ -106,7 +119,14 @@ impl AvroPrinter<'_> {
         self.key("type");
         self.mention(field.type_id, depth)?;
         if let Some(default) = &field.default {
-            self.key("default").push_str(default);
+            let is_float =
+                matches!(self.types[field.type_id].shape, AvroShape::Float | AvroShape::Double);
+            match default.trim_matches('"').parse::<f64>() {
+                Ok(number) if self.is_loose && is_float => {
+                    _ = write!(self.key("default"), "{number:e}")
+                }
+                _ => self.key("default").push_str(default),
+            }
         }
         self.out.push_str(&field.attributes);
         self.out.push('}');

@@ -12,7 +12,7 @@ use super::failure::{AvroFailure, AvroOutcome};
 use super::json::{excerpt, quote, quoted_length};
 use super::logical::{MAX_DECIMAL_BYTES, show_decimal, show_uuid};
 use super::types::{AvroId, AvroLogical, AvroRecord, AvroShape, AvroType, AvroTypes};
-use super::unions::UnionOverlap;
+use super::unions::{UnionOverlap, has_text_branch};
 use crate::branches::FoundBranches;
 use crate::model::{
     DecodeOptions, DecodedValue, HIDDEN_BYTES, MAX_DEPTH, MAX_RECORD_BYTES, SchemaError,
@@ -40,7 +40,7 @@ pub(super) fn decode(
         decoder.value(types.root, 0)?;
     }
     match decoder.rest.len() {
-        0 => Ok(DecodedValue { json: decoder.out, branches: decoder.found.into_branches() }),
+        0 => Ok(DecodedValue::new(decoder.out, decoder.found.into_branches())),
         left => Err(SchemaError(format!(
             "the record ends after {} of its {} bytes: another schema may have written it",
             payload.len() - left,
@@ -78,7 +78,11 @@ impl<'a> AvroDecoder<'a> {
                 if matches!(written.shape, AvroShape::Int) && i32::try_from(number).is_err() {
                     return Err(AvroFailure::because(format!("{number} is too large for an int")));
                 }
-                _ = write!(self.out, "{number}");
+                let time = written.time().filter(|_| self.options.shows_times);
+                _ = match time.and_then(|time| time.text(number)) {
+                    Some(text) => write!(self.out, "\"{text}\""),
+                    None => write!(self.out, "{number}"),
+                };
             }
             AvroShape::Float => self.fixed().map(|bytes| self.float(f32::from_le_bytes(bytes)))?,
             AvroShape::Double => self.fixed().map(|bytes| self.float(f64::from_le_bytes(bytes)))?,
@@ -114,8 +118,12 @@ impl<'a> AvroDecoder<'a> {
     fn union(&mut self, id: AvroId, branches: &'a [AvroId], depth: usize) -> AvroOutcome {
         let branch = *self.choice(branches, "branch")?;
         let start = self.out.len();
+        let (types, shows_times) = (self.types, self.options.shows_times);
+        if shows_times && types[branch].time().is_some() {
+            self.options.shows_times = !has_text_branch(types, branches);
+        }
         self.value(branch, depth)?;
-        let types = self.types;
+        self.options.shows_times = shows_times;
         let is_null = |id: &AvroId| matches!(types[*id].shape, AvroShape::Null);
         let is_only_optional = branches.len() == 2 && branches.iter().any(is_null);
         if self.options.names_branches && !is_only_optional {
@@ -205,8 +213,8 @@ impl<'a> AvroDecoder<'a> {
             }
             Some(AvroLogical::Decimal { scale, .. }) => show_decimal(&mut self.out, bytes, scale),
             Some(AvroLogical::Uuid) => show_uuid(&mut self.out, bytes),
-            None if self.options.hides_bytes => self.out.push_str(HIDDEN_BYTES),
-            None => STANDARD.encode_string(bytes, &mut self.out),
+            _ if self.options.hides_bytes => self.out.push_str(HIDDEN_BYTES),
+            _ => STANDARD.encode_string(bytes, &mut self.out),
         }
         self.out.push('"');
         Ok(())

@@ -129,6 +129,13 @@ impl<'a> AvroEncoder<'a> {
             return Err(AvroFailure::too_deep());
         }
         self.spend(1 + json.literal().len() / SKIMMED_PER_STEP)?;
+        if let Some((time, text)) = wanted.time().and_then(|time| Some((time, json.string()?)))
+            && !self.is_default
+        {
+            let refuse = |why| AvroFailure::because(format!("{json} {why}"));
+            self.long(time.number(&text).map_err(refuse)?);
+            return Ok(());
+        }
         match &wanted.shape {
             _ if !takes_kind(wanted, json.kind()) => return Err(mismatch(wanted, json)),
             AvroShape::Union(branches) => self.union(branches, json, depth)?,
@@ -217,7 +224,7 @@ impl<'a> AvroEncoder<'a> {
                 Ok([vec![sign; size.saturating_sub(bytes.len())], bytes].concat())
             }
             (Some(AvroLogical::Uuid), _) => Ok(uuid(json)?.to_vec()),
-            (None, text) => text
+            (_, text) => text
                 .and_then(|text| STANDARD.decode(&*text).ok())
                 .ok_or_else(|| refuse("is not base64")),
         }

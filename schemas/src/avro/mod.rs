@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `json.rs` | reads JSON with positions and exact numbers |
 //! | `logical.rs` | converts exact numbers, decimals and UUIDs |
+//! | `times.rs` | converts dates and times |
 //! | `types.rs` | the model of a parsed schema |
 //! | `parse.rs` | builds that model |
 //! | `canonical.rs` | prints it in the form that is hashed |
@@ -15,10 +16,12 @@
 //! | `decode.rs`, `encode.rs` | turn a record into JSON, and back |
 //! | `unions.rs` | chooses the branch for a value of JSON |
 //! | `failure.rs` | names the field at which they fail |
+//! | `example.rs` | makes a record up |
 
 mod canonical;
 mod decode;
 mod encode;
+mod example;
 mod failure;
 mod flaws;
 mod json;
@@ -27,6 +30,7 @@ mod parse;
 mod resolution;
 #[cfg(test)]
 mod tests;
+mod times;
 mod types;
 mod unions;
 
@@ -42,6 +46,7 @@ pub(crate) struct AvroSchema {
     types: AvroTypes,
     canonical: String,
     expanded: String,
+    pub(crate) has_times: bool,
 }
 
 impl AvroSchema {
@@ -55,7 +60,8 @@ impl AvroSchema {
         };
         // Printing follows names, so it also refuses what is too deep only through them.
         let expanded = canonical::print(&types, root, |_| true)?;
-        Ok(Self { types, canonical, expanded })
+        let has_times = types.all.iter().any(|one| one.time().is_some());
+        Ok(Self { types, canonical, expanded, has_times })
     }
 
     /// Returns the canonical form of this schema's own text.
@@ -66,6 +72,14 @@ impl AvroSchema {
     /// Returns the canonical form with each referenced type defined at its first use.
     pub(crate) fn expanded(&self) -> String {
         self.expanded.clone()
+    }
+
+    pub(crate) fn loose_form(&self) -> String {
+        canonical::print_loosely(&self.types).unwrap_or_else(|_| self.expanded())
+    }
+
+    pub(crate) fn example(&self) -> Option<String> {
+        example::example(&self.types)
     }
 
     /// Returns why this schema cannot read what `writer` wrote: nothing if it can.

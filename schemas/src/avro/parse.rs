@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::canonical;
 use super::json::{AvroJson, AvroJsonKind, AvroJsonText, excerpt, without_comments};
 use super::logical::{MAX_DECIMAL_BYTES, MAX_PRECISION};
+use super::times::AvroTime;
 use super::types::{
     AvroEnum, AvroField, AvroId, AvroLogical, AvroRecord, AvroShape, AvroType, AvroTypes,
     split_name,
@@ -324,7 +325,7 @@ fn logical(json: AvroJson<'_>, shape: &AvroShape) -> Option<AvroLogical> {
         ("decimal", AvroShape::Fixed(size @ 1..=MAX_DECIMAL_BYTES)) => {
             ((8 * size - 1) * 30_103 / 100_000).min(MAX_PRECISION)
         }
-        _ => return None,
+        (name, _) => return AvroTime::of(name, shape.keyword()).map(AvroLogical::Time),
     };
     // Schemas that differ in `2` and `2.0` have one id, so they must behave alike.
     let number = |value| canonical::value(value).parse::<usize>().ok();

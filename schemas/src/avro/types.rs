@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Index;
 
+use super::times::AvroTime;
+
 /// A position in [`AvroTypes`]. A named type has only one.
 pub(super) type AvroId = usize;
 
@@ -65,6 +67,7 @@ pub(super) enum AvroShape {
 pub(super) enum AvroLogical {
     Decimal { precision: usize, scale: usize },
     Uuid,
+    Time(AvroTime),
 }
 
 #[derive(Debug, Default)]
@@ -130,6 +133,10 @@ impl AvroType {
     /// Returns the full name, or else the keyword. A union has each label at most once.
     pub(super) fn label(&self) -> &str {
         self.name.as_deref().unwrap_or(self.shape.keyword())
+    }
+
+    pub(super) fn time(&self) -> Option<AvroTime> {
+        if let Some(AvroLogical::Time(time)) = self.logical { Some(time) } else { None }
     }
 
     pub(super) fn short_name(&self) -> Option<&str> {

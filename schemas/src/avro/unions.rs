@@ -78,7 +78,10 @@ pub(super) fn candidates(
     name: Option<&str>,
 ) -> AvroOutcome<Vec<AvroBranch>> {
     let mut fitting: Vec<_> = branches.iter().copied().enumerate().collect();
-    fitting.retain(|(_, id)| takes_kind(&types[*id], json.kind()));
+    let may_be_time = json.kind() == AvroJsonKind::String && !has_text_branch(types, branches);
+    fitting.retain(|(_, id)| {
+        takes_kind(&types[*id], json.kind()) || (may_be_time && types[*id].time().is_some())
+    });
     let chosen = name.and_then(|name| named(types, branches, name));
     // A number means the same in any branch, and null may have replaced the value that was named.
     let is_bound = matches!(json.kind(), AvroJsonKind::Object | AvroJsonKind::String);
@@ -94,6 +97,12 @@ pub(super) fn candidates(
     // A branch that would round a number comes last.
     fitting.sort_by_cached_key(|own| (rounds(&types[own.1].shape, json), Some(*own) != chosen));
     Ok(fitting)
+}
+
+/// In such a union a time is only its number, because its text would fit another branch.
+pub(super) fn has_text_branch(types: &AvroTypes, branches: &[AvroId]) -> bool {
+    use AvroShape::{Bytes, Enum, Fixed, String};
+    branches.iter().any(|id| matches!(types[*id].shape, String | Bytes | Fixed(_) | Enum(_)))
 }
 
 pub(super) fn labels(types: &AvroTypes, branches: &[AvroId]) -> String {

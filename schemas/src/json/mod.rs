@@ -15,8 +15,10 @@
 //! | `members.rs` | compatibility: properties and items |
 //! | `validate.rs` | validates a record with `boon` |
 //! | `fault.rs` | says why a record is invalid |
+//! | `example.rs` | makes a record up |
 
 mod compare;
+mod example;
 mod fault;
 mod graph;
 mod keywords;
@@ -61,6 +63,15 @@ impl JsonSchema {
     /// The text without layout, and with sorted keys. It is hashed, so it must never change.
     pub(crate) fn canonical(&self) -> String {
         self.canonical.clone()
+    }
+
+    /// The canonical form with one spelling for each number.
+    pub(crate) fn loose_form(&self) -> String {
+        JsonTree::parse(&self.canonical).map_or_else(|_| self.canonical(), |tree| tree.comparable())
+    }
+
+    pub(crate) fn example(&self) -> Option<String> {
+        example::example(&self.canonical)
     }
 
     /// Why this schema cannot read what `writer` wrote.

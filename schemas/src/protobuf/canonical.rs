@@ -5,6 +5,8 @@
 //! first is the default. Options go by number, and strings are in hex. The options of a range of
 //! extensions do not count, because protoc leaves the standard ones out of generated code.
 
+use std::collections::BTreeSet;
+
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, ExtensionDescriptor, FileDescriptor, MessageDescriptor,
     ServiceDescriptor, Syntax, Value,
@@ -13,6 +15,16 @@ use prost_reflect::{
 use super::field::{ProtobufField, oneof, type_name};
 
 pub(super) fn canonical(file: &FileDescriptor) -> String {
+    whole(file, false)
+}
+
+/// Leaves open where the messages of maps and groups stand among the others, because Java prints
+/// all fields first. This form is not stored.
+pub(super) fn loose_form(file: &FileDescriptor) -> String {
+    whole(file, true)
+}
+
+fn whole(file: &FileDescriptor, is_loose: bool) -> String {
     let declared = file.file_descriptor_proto();
     let imports = (0..).zip(&declared.dependency).map(|(index, path)| {
         let public = if declared.public_dependency.contains(&index) { " public" } else { "" };
@@ -23,7 +35,7 @@ pub(super) fn canonical(file: &FileDescriptor) -> String {
     [
         format!("{syntax} {}{};", file.package_name(), options(&file.options())),
         sorted(imports),
-        file.messages().map(|declared| message(&declared)).collect(),
+        file.messages().map(|declared| message(&declared, is_loose)).collect(),
         sorted(file.enums().map(|declared| enumeration(&declared))),
         sorted(file.extensions().map(|declared| extension(&declared))),
         sorted(file.services().map(|declared| service(&declared))),
@@ -37,7 +49,18 @@ fn sorted(parts: impl Iterator<Item = String>) -> String {
     parts.concat()
 }
 
-fn message(declared: &MessageDescriptor) -> String {
+fn nested_messages(declared: &MessageDescriptor, is_loose: bool) -> String {
+    let groups = declared.fields().filter(|field| is_loose && field.is_group());
+    let groups = groups.filter_map(|field| Some(field.kind().as_message()?.name().to_owned()));
+    let groups = BTreeSet::from_iter(groups);
+    let (of_fields, others): (Vec<_>, Vec<_>) = declared
+        .child_messages()
+        .partition(|nested| is_loose && (nested.is_map_entry() || groups.contains(nested.name())));
+    let written = |nested| message(nested, is_loose);
+    sorted(of_fields.iter().map(written)) + &String::from_iter(others.iter().map(written))
+}
+
+fn message(declared: &MessageDescriptor, is_loose: bool) -> String {
     if declared.is_map_entry() {
         // It takes a position. Which map it serves depends only on the order of fields.
         return "entry;".to_owned();
@@ -58,7 +81,7 @@ fn message(declared: &MessageDescriptor) -> String {
         sorted(oneofs),
         reserved(ranges, declared.reserved_names()),
         sorted(extended),
-        declared.child_messages().map(|nested| message(&nested)).collect(),
+        nested_messages(declared, is_loose),
         sorted(declared.child_enums().map(|nested| enumeration(&nested))),
         sorted(declared.child_extensions().map(|nested| extension(&nested))),
     ];
@@ -75,7 +98,7 @@ fn field(field: &ProtobufField<'_>) -> String {
         Some(field.declared.number().to_string()),
         Some(field.label.to_owned()).filter(|label| !label.is_empty()),
         Some(kind),
-        Some(field.declared.name().to_owned()),
+        Some(field.name().to_owned()),
         field.default.as_ref().map(|default| format!("default {}", value(default))),
         field.json_name.map(|name| format!("json {}", hex(name.as_bytes()))),
     ];

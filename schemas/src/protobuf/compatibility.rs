@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor};
 
 use super::field::{label, local_name, oneof, type_name};
+use super::similar_names::declared_name;
 use crate::model::{
     Incompatibility, MAX_DEPTH, MAX_INCOMPATIBILITIES, MAX_STEPS, SchemaError, SchemaResult, Sides,
 };
@@ -70,6 +71,7 @@ impl ProtobufCheck<'_> {
             let mut names: Vec<_> = pairs.map(|index| self.pairs[index].name.as_str()).collect();
             names.reverse();
             names.push(name);
+            let names = Vec::from_iter(names.into_iter().map(declared_name));
             self.found.push(Incompatibility { rule, path: names.join("."), why });
         }
     }
@@ -166,7 +168,7 @@ impl ProtobufCheck<'_> {
             independent += usize::from(origin.is_none());
             // A oneof and a field of one message never share a name.
             if origins.insert(origin.as_ref().map_or(field.name(), |one| one.name()).to_owned()) {
-                names.push(field.name().to_owned());
+                names.push(declared_name(field.name()).to_owned());
             }
         }
         if let [first, second, ..] = names.as_slice() {

@@ -14,15 +14,32 @@ use crate::model::{Referenced, SchemaError, SchemaResult};
 const OWN_NAME: &str = "default";
 
 pub(super) fn compile(text: &str, references: &[Referenced<'_>]) -> SchemaResult<FileDescriptor> {
-    let mut compiler = ProtobufCompiler { references, ..ProtobufCompiler::default() };
+    let compiler = || ProtobufCompiler { references, ..ProtobufCompiler::default() };
+    compile_with(compiler(), text).or_else(|error| {
+        // Only after a failure, because an import changes the canonical form.
+        let mut texts = references.iter().map(|reference| reference.text).chain([text]);
+        match texts.any(uses_confluent_options) {
+            true => compile_with(ProtobufCompiler { implies_options: true, ..compiler() }, text),
+            false => Err(error),
+        }
+    })
+}
+
+/// Connect's converter writes `(confluent.field_meta)` without its import.
+fn uses_confluent_options(text: &str) -> bool {
+    text.contains("(confluent.") || text.contains("(.confluent.")
+}
+
+fn compile_with(mut compiler: ProtobufCompiler<'_>, text: &str) -> SchemaResult<FileDescriptor> {
     compiler.exports.insert(OWN_NAME.to_owned(), None);
-    let mut source = ProtobufSource::read(OWN_NAME, text)?;
+    let mut source = compiler.read(OWN_NAME, text)?;
     compiler.add_imports(&source)?;
     if compiler.check(&source)? {
         // Some clients register `descriptor.proto` itself. The library would read the options
         // by that file's declarations, and panic where they differ from its own.
         source = source.without_options()?;
     }
+    source.add_suffixes()?;
     let added = match &source.encoded {
         Some(bytes) => compiler.pool.decode_file_descriptor_proto(bytes.as_slice()),
         None => compiler.pool.add_file_descriptor_proto(source.file.clone()),
@@ -37,11 +54,21 @@ struct ProtobufCompiler<'a> {
     references: &'a [Referenced<'a>],
     pool: DescriptorPool,
     limits: ProtobufLimits,
+    /// Whether a text that uses Confluent's options imports them without saying so.
+    implies_options: bool,
     /// The files of the pool that an import shows; `None` while its own imports are added.
     exports: BTreeMap<String, Option<BTreeSet<String>>>,
 }
 
 impl ProtobufCompiler<'_> {
+    fn read(&self, name: &str, text: &str) -> SchemaResult<ProtobufSource> {
+        let mut source = ProtobufSource::read(name, text)?;
+        if self.implies_options && uses_confluent_options(text) && !name.starts_with("confluent/") {
+            source.import_confluent_options();
+        }
+        Ok(source)
+    }
+
     /// Returns whether the file declares the messages that hold options.
     fn check(&mut self, source: &ProtobufSource) -> SchemaResult<bool> {
         self.limits.check(&source.file).map_err(|why| source.error_at(&self.limits.path, why))?;
@@ -73,9 +100,9 @@ impl ProtobufCompiler<'_> {
         let well_known = builtin::well_known(name);
         let is_well_known = well_known.is_some();
         let reference = self.references.iter().rfind(|reference| reference.name == name);
-        let source = match (well_known, reference, builtin::text(name)) {
+        let mut source = match (well_known, reference, builtin::text(name)) {
             (Some(file), _, _) => ProtobufSource::built_in(file),
-            (_, Some(reference), _) => ProtobufSource::read(name, reference.text)?,
+            (_, Some(reference), _) => self.read(name, reference.text)?,
             (_, _, Some(text)) => ProtobufSource::read(name, &text)?,
             _ => {
                 let why =
@@ -88,6 +115,7 @@ impl ProtobufCompiler<'_> {
         if self.check(&source)? && !is_well_known {
             return Err(SchemaError::new("its name must be google/protobuf/descriptor.proto"));
         }
+        source.add_suffixes()?;
         self.add_to_pool(name, &source)
     }
 

@@ -15,9 +15,12 @@ use super::record::{
     FieldLayout, NUMBER_BRANCH, ProtobufBudget, ProtobufShape, RecordResult, UNSET_BRANCH, is_null,
     shape, take_indexes, too_large,
 };
+use super::similar_names::declared_name;
 use super::wire::{ProtobufWireField, WireType, take_field, take_value, take_varint, unzigzag};
 use crate::branches::{FoundBranches, NOT_FINITE};
-use crate::model::{DecodeOptions, DecodedValue, HIDDEN_BYTES, MAX_RECORD_BYTES, SchemaResult};
+use crate::model::{
+    DecodeOptions, DecodedValue, HIDDEN_BYTES, MAX_RECORD_BYTES, SchemaError, SchemaResult,
+};
 
 /// The most values of a record, where a packed list is one. Each takes 24 bytes while it waits.
 const MAX_VALUES: usize = 1 << 20;
@@ -29,11 +32,25 @@ pub(super) fn decode(
     mut payload: &[u8],
     options: DecodeOptions,
 ) -> SchemaResult<DecodedValue> {
-    let message = take_indexes(file, &mut payload)?;
+    let (message, other) = take_indexes(file, &mut payload, options.map_entries)?;
+    let other_message = other.map(|other| other.full_name().to_owned());
     let mut decoder = ProtobufDecoder { options, ..ProtobufDecoder::default() };
     let whole = ProtobufWireField { number: 1, wire: WireType::LengthDelimited, bytes: payload };
-    decoder.message(&message, &[whole]).map_err(|fault| fault.in_record(&message))?;
-    Ok(DecodedValue { json: decoder.json, branches: decoder.found.into_branches() })
+    decoder.message(&message, &[whole]).map_err(|fault| match &other_message {
+        Some(other) => SchemaError::new(format!(
+            "{}. It is a {other} if its writer has skipped map entries",
+            fault.in_record(&message)
+        )),
+        None => fault.in_record(&message),
+    })?;
+    let is_first = file.messages().next().is_some_and(|first| first == message);
+    let message = (!is_first).then(|| message.full_name().to_owned());
+    Ok(DecodedValue {
+        json: decoder.json,
+        branches: decoder.found.into_branches(),
+        message,
+        other_message,
+    })
 }
 
 #[derive(Default)]
@@ -155,7 +172,7 @@ impl ProtobufDecoder {
         for field in declared_fields(message) {
             let values = values_of(field.number(), values);
             if !values.is_empty() || !field.supports_presence() {
-                self.member(field.name(), &(&field).into(), values)?;
+                self.member(declared_name(field.name()), &(&field).into(), values)?;
             }
         }
         for values in values.chunk_by(|one, next| one.number == next.number) {

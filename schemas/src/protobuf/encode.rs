@@ -9,11 +9,12 @@ use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 use prost_types::{Duration, Timestamp};
 use serde_json::value::RawValue;
 
-use super::field::{camel_case, oneof, type_name};
+use super::field::{oneof, type_name};
 use super::record::{
     FieldLayout, NUMBER_BRANCH, ProtobufBudget, ProtobufFault, ProtobufShape, RecordResult,
     UNSET_BRANCH, indexes, is_null, named_message, shape, too_large,
 };
+use super::similar_names::{camel_case, declared_name};
 use super::source::LENIENT_BASE64;
 use super::wire::{WireType, encode_varint, put_field, zigzag};
 use crate::branches::{GivenBranches, NOT_FINITE};
@@ -193,9 +194,14 @@ fn members<'a>(
     let by_camel_case = LazyCell::new(|| {
         message.fields().map(|field| (camel_case(field.name()), field)).collect::<BTreeMap<_, _>>()
     });
+    let by_declared_name = LazyCell::new(|| {
+        let each = message.fields().map(|field| (declared_name(field.name()).to_owned(), field));
+        BTreeMap::from_iter(each)
+    });
     for (name, json) in object(json)? {
         let refuse = |why: &str| Err(ProtobufFault::from(why).in_field(&name));
         let field = message.get_field_by_name(&name);
+        let field = field.or_else(|| by_declared_name.get(&name).cloned());
         let field = field.or_else(|| message.get_field_by_json_name(&name));
         let declared = field.or_else(|| by_camel_case.get(&name).cloned());
         let field = declared.as_ref().map(FieldLayout::from);
@@ -216,7 +222,7 @@ fn members<'a>(
                 oneof.name()
             ));
         }
-        let name = declared.as_ref().map_or(&*name, FieldDescriptor::name).to_owned();
+        let name = declared.as_ref().map_or(&*name, |field| declared_name(field.name())).to_owned();
         if members.insert(field.number, GivenField { name, field, json: json.get() }).is_some() {
             return refuse("the field is set under two names");
         }

@@ -7,6 +7,8 @@ use prost_reflect::{
 use prost_types::FieldDescriptorProto;
 use prost_types::field_descriptor_proto::Label;
 
+use super::similar_names::{camel_case, declared_name};
+
 /// The declaration of a field or an extension in the schema's own file.
 pub(super) struct ProtobufField<'a> {
     pub(super) declared: &'a FieldDescriptorProto,
@@ -44,6 +46,10 @@ impl<'a> ProtobufField<'a> {
             json_name: None,
             options: field.options(),
         }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        declared_name(self.declared.name())
     }
 
     /// The types of key and value, if its type is a map's entry.
@@ -110,15 +116,4 @@ pub(super) fn type_name(kind: &Kind) -> String {
         Kind::Bytes => "bytes",
     };
     keyword.to_owned()
-}
-
-/// The JSON name that follows from a field's name.
-pub(super) fn camel_case(name: &str) -> String {
-    let mut words = name.split('_');
-    let mut joined = words.next().unwrap_or_default().to_owned();
-    for mut letters in words.map(str::chars) {
-        joined.extend(letters.next().map(|first| first.to_ascii_uppercase()));
-        joined.extend(letters);
-    }
-    joined
 }

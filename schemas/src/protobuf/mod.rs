@@ -3,6 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `source` | reads either form into a descriptor whose names are not resolved yet |
+//! | `similar_names` | lets the library take `id` beside `_id` |
 //! | `limits` | refuses descriptors on which the library would panic or work without bound |
 //! | `builtin` | has the imports that clients do not register |
 //! | `compile` | resolves a schema and its imports |
@@ -13,6 +14,7 @@
 //! | `wire` | reads and writes the wire format |
 //! | `record` | has what both directions share: message indexes, bounds and errors |
 //! | `decode`, `encode` | turn a record into JSON, and back |
+//! | `example` | makes a record up |
 
 mod builtin;
 mod canonical;
@@ -20,10 +22,12 @@ mod compatibility;
 mod compile;
 mod decode;
 mod encode;
+mod example;
 mod field;
 mod limits;
 mod print;
 mod record;
+mod similar_names;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -77,6 +81,20 @@ impl ProtobufSchema {
         canonical::canonical(&self.file)
     }
 
+    pub(crate) fn loose_form(&self) -> String {
+        canonical::loose_form(&self.file)
+    }
+
+    /// A serializer sends a descriptor, or a text with the entries of its maps. Its records count
+    /// them, so it must not get the id of a schema that has them elsewhere.
+    pub(crate) fn may_be_reprinted(&self) -> bool {
+        matches!(&self.registered, ProtobufForm::Text(text) if !text.contains("map_entry"))
+    }
+
+    pub(crate) fn example(&self) -> Option<String> {
+        example::example(&self.file)
+    }
+
     /// The text as registered, or the descriptor printed as text.
     pub(crate) fn text(&self) -> String {
         match &self.registered {
@@ -88,7 +106,10 @@ impl ProtobufSchema {
     /// The descriptor in base64, for `format=serialized`.
     pub(crate) fn serialized(&self) -> String {
         match &self.registered {
-            ProtobufForm::Text(_) => BASE64_STANDARD.encode(self.file.encode_to_vec()),
+            ProtobufForm::Text(_) => {
+                let bytes = self.file.encode_to_vec();
+                BASE64_STANDARD.encode(similar_names::without_suffixes(&bytes).unwrap_or(bytes))
+            }
             ProtobufForm::Descriptor(bytes) => BASE64_STANDARD.encode(bytes),
         }
     }
@@ -113,12 +134,6 @@ impl ProtobufSchema {
         options: DecodeOptions,
     ) -> SchemaResult<DecodedValue> {
         decode::decode(&self.file, payload, options)
-    }
-
-    pub(crate) fn message_of(&self, mut payload: &[u8]) -> Option<String> {
-        let message = record::take_indexes(&self.file, &mut payload).ok()?;
-        let is_first = self.file.messages().next().is_some_and(|first| first == message);
-        (!is_first).then(|| message.full_name().to_owned())
     }
 
     /// Turns JSON into message indexes and a message: the named one, else the first.

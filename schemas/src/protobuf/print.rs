@@ -12,6 +12,7 @@ use prost_reflect::{
 use waymark_node_base::mutants;
 
 use super::field::{ProtobufField, declared_fields, oneof, type_name};
+use super::similar_names::declared_name;
 
 const MAX_FIELD_NUMBER: i64 = (1 << 29) - 1;
 
@@ -166,7 +167,7 @@ impl ProtobufPrinter {
         set.extend(json_name.map(|name| format!("json_name = {name}")));
         set.extend(options(&field.options));
         let end = format!("= {}{}", field.declared.number(), bracketed(&set));
-        let (label, name) = (field.label, field.declared.name());
+        let (label, name) = (field.label, field.name());
         // Each group is printed once, even if a descriptor makes it contain itself.
         let group = field.kind.as_message().filter(|_| field.is_group);
         if let Some(group) = group.filter(|group| scope.groups.remove(group.full_name())) {
@@ -246,7 +247,7 @@ fn options(set: &DynamicMessage) -> Vec<String> {
 fn assignments(set: &DynamicMessage, sign: &str, bracket: fn(&str) -> String) -> Vec<String> {
     let fields = set.fields().map(|(field, value)| match field.kind() {
         Kind::Message(group) if field.is_group() => (group.name().to_owned(), field.kind(), value),
-        kind => (field.name().to_owned(), kind, value),
+        kind => (declared_name(field.name()).to_owned(), kind, value),
     });
     let extensions =
         set.extensions().map(|(field, value)| (bracket(field.full_name()), field.kind(), value));

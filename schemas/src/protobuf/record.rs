@@ -6,7 +6,7 @@ use prost_reflect::{
 
 use super::field::local_name;
 use super::wire::{WireType, encode_varint, take_varint, unzigzag, zigzag};
-use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, SchemaError, SchemaResult};
+use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, MapEntries, SchemaError, SchemaResult};
 
 /// What is wrong with a record. It gathers its path on the way out.
 #[derive(Debug)]
@@ -140,10 +140,25 @@ macro_rules! layout_from {
 
 layout_from!(FieldDescriptor, ExtensionDescriptor);
 
-/// Takes the message indexes from the payload, and returns the message that they name.
+/// Takes the message indexes from the payload, and returns the message that they name. Unless
+/// `entries` is known, it also returns another one that they name without the entries of maps.
 pub(super) fn take_indexes(
     file: &FileDescriptor,
     payload: &mut &[u8],
+    entries: Option<MapEntries>,
+) -> SchemaResult<(MessageDescriptor, Option<MessageDescriptor>)> {
+    let mut start = *payload;
+    let message = named_by_indexes(file, payload, entries.unwrap_or(MapEntries::Counted))?;
+    let may_differ = entries.is_none() && message.parent_message().is_some();
+    let other = may_differ.then(|| named_by_indexes(file, &mut start, MapEntries::Skipped));
+    let other = other.and_then(Result::ok).filter(|other| *other != message);
+    Ok((message, other))
+}
+
+fn named_by_indexes(
+    file: &FileDescriptor,
+    payload: &mut &[u8],
+    entries: MapEntries,
 ) -> SchemaResult<MessageDescriptor> {
     let mut take = || {
         let number = take_varint(payload).ok().map(unzigzag);
@@ -161,6 +176,7 @@ pub(super) fn take_indexes(
         // No record is a map's entry, so a client that names one has not counted them.
         let is_declared = |nested: &MessageDescriptor| !nested.is_map_entry();
         let nested = message.child_messages().nth(index).filter(is_declared);
+        let nested = nested.filter(|_| entries == MapEntries::Counted);
         let nested = nested.or_else(|| message.child_messages().filter(is_declared).nth(index));
         message = nested.ok_or_else(|| missing(message.full_name(), index))?;
     }

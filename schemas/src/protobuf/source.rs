@@ -9,6 +9,7 @@ use prost_types::source_code_info::Location;
 use prost_types::{DescriptorProto, FileDescriptorProto};
 
 use super::limits::{MAX_DECLARATIONS, MAX_NAME_BYTES};
+use super::similar_names::{has_similar_names, with_suffixes};
 use super::wire::{WireType, put_field, take_field};
 use crate::model::{SchemaError, SchemaResult};
 
@@ -24,6 +25,7 @@ const MAX_NESTING: usize = 45;
 const MAX_RANGES_WITH_OPTIONS: usize = 8;
 /// The most letters beyond ASCII that the lexer gets between two escapes.
 const MAX_RUN: usize = 50;
+const CONFLUENT_OPTIONS: &str = "confluent/meta.proto";
 const NO_EDITIONS: &str =
     "Protobuf editions are not supported: use syntax = \"proto3\" or \"proto2\"";
 
@@ -54,7 +56,28 @@ impl ProtobufSource {
             }
         })?;
         let locations = file.source_code_info.take().unwrap_or_default().location;
+        file.message_type.iter_mut().for_each(drop_options_of_ranges);
         Ok(Self { file, encoded: None, locations })
+    }
+
+    /// Adds the import of Confluent's options to a text, as its own parser does.
+    pub(super) fn import_confluent_options(&mut self) {
+        let imports = &mut self.file.dependency;
+        if self.encoded.is_none() && !imports.iter().any(|path| path == CONFLUENT_OPTIONS) {
+            imports.push(CONFLUENT_OPTIONS.to_owned());
+        }
+    }
+
+    /// Makes names that are too similar for the library distinct. The file must be checked.
+    pub(super) fn add_suffixes(&mut self) -> SchemaResult<()> {
+        if has_similar_names(&self.file) {
+            let bytes = self.encoded.take().unwrap_or_else(|| self.file.encode_to_vec());
+            let bytes =
+                with_suffixes(&bytes).ok_or_else(|| neither_form("a field is malformed"))?;
+            self.file = FileDescriptorProto::decode(&*bytes).map_err(neither_form)?;
+            self.encoded = Some(bytes);
+        }
+        Ok(())
     }
 
     pub(super) fn built_in(file: FileDescriptorProto) -> Self {
@@ -104,6 +127,12 @@ impl ProtobufSource {
             name => SchemaError::new(format!("message {name:.MAX_NAME_BYTES$}: {why}")),
         }
     }
+}
+
+/// The library lacks protoc's options for ranges of extensions, which mean nothing for a record.
+fn drop_options_of_ranges(message: &mut DescriptorProto) {
+    message.extension_range.iter_mut().for_each(|range| range.options = None);
+    message.nested_type.iter_mut().for_each(drop_options_of_ranges);
 }
 
 /// The bytes of a schema in base64, or `None` for text, which cannot do without `;` or `{`.

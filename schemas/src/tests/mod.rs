@@ -3,6 +3,7 @@
 
 mod avro;
 mod json;
+mod outside_programs;
 mod protobuf;
 
 use rand::rngs::StdRng;
@@ -66,11 +67,10 @@ fn float(random: &mut StdRng) -> f32 {
 
 /// Says how a record has changed on its way through JSON, if it has.
 fn change_of(schema: &Schema, payload: &[u8], normal: impl Fn(&[u8]) -> Vec<u8>) -> Option<String> {
-    let options = DecodeOptions { names_branches: true, hides_bytes: false };
+    let options = DecodeOptions { names_branches: true, ..DecodeOptions::default() };
     let decoded = schema.decode_with(payload, options).unwrap();
     assert_eq!(decoded.json, schema.decode(payload).unwrap());
-    let message = schema.message_of(payload);
-    let again = schema.encode_with(&decoded.json, message.as_deref(), &decoded.branches);
+    let again = schema.encode_with(&decoded.json, decoded.message.as_deref(), &decoded.branches);
     let is_kept =
         again.as_ref().is_ok_and(|own| normal(&own.payload) == payload && own.guess.is_none());
     (!is_kept).then(|| format!("{payload:?} is {decoded:?}, and then {again:?}"))

@@ -128,6 +128,6 @@ fn a_mask_hides_extensions_whose_names_its_paths_would_miss() {
     let text = "message M { extensions 1; } extend M { optional string iban = 1; }";
     let schema = Schema::parse(SchemaType::Protobuf, text, &[]).unwrap();
     assert_eq!(schema.decode(b"\0\x0a\x02DE").unwrap(), r#"{"[iban]":"DE"}"#);
-    let options = DecodeOptions { hides_bytes: true, names_branches: false };
+    let options = DecodeOptions { hides_bytes: true, ..DecodeOptions::default() };
     assert_eq!(schema.decode_with(b"\0\x0a\x02DE", options).unwrap().json, r#"{"[iban]":"••••"}"#);
 }

@@ -7,7 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
-use waymark_client::cli::reading::{Branches, PartNames, RecordEncoder, SchemaChoice, ShownAs};
+use waymark_client::cli::reading::{
+    Branches, MapEntryCounting, PartNames, RecordEncoder, SchemaChoice, ShownAs,
+};
 use waymark_client::{DeleteRecordsBefore, ProducerConfig, ProducerRecord, TopicPartition};
 
 use super::ApiCall;
@@ -26,6 +28,7 @@ struct RecordQuery {
     offset: i64,
     key_as: Option<ShownAs>,
     value_as: Option<ShownAs>,
+    map_entries: Option<MapEntryCounting>,
 }
 
 /// Bytes as the console shows them.
@@ -86,13 +89,14 @@ struct KeyToErase {
 }
 
 pub(super) async fn whole(call: &ApiCall) -> ApiResult {
-    let RecordQuery { topic, partition, offset, key_as, value_as } = call.input()?;
+    let RecordQuery { topic, partition, offset, key_as, value_as, map_entries } = call.input()?;
     let at = TopicPartition::new(topic, partition);
     let mut read = call.session.reader().await?.read_records(&at, offset, 1).await?;
     let record = read.next_record()?.filter(|it| it.offset == offset).ok_or_else(|| {
         ApiError::not_found(format!("{at} has no record at offset {offset}: compaction has removed it, or it is not written yet"))
     })?;
-    let viewer = RecordViewer::new(&call.session, &call.site.mask, [key_as, value_as]).await?;
+    let viewer =
+        RecordViewer::new(&call.session, &call.site.mask, [key_as, value_as], map_entries).await?;
     let hides_names = matches!(viewer.mask, Mask::Everything);
     Ok(view::record(&viewer.view(record).await, hides_names, WHOLE, &[]))
 }

@@ -1,8 +1,11 @@
-//! The pages Schemas and Subject.
+//! The pages Schemas and Subject, and their dialog that registers a schema.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use waymark_client::{RegistrySettings, SchemaKey, SchemaVersion};
+use waymark_client::cli::reading::{RecordEncoder, SchemaChoice};
+use waymark_client::{
+    RegistrySettings, SchemaDefinition, SchemaKey, SchemaReference, SchemaType, SchemaVersion,
+};
 
 use super::ApiCall;
 use super::table::TableQuery;
@@ -19,6 +22,28 @@ struct SubjectQuery {
 #[derive(Deserialize)]
 struct SchemaQuery {
     id: i32,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TypedSchema {
+    subject: String,
+    r#type: String,
+    text: String,
+    /// The name in the text, the subject and the version of each.
+    #[serde(default)]
+    references: Vec<(String, String, i32)>,
+}
+
+impl TypedSchema {
+    fn split(self) -> ApiResult<(String, SchemaDefinition)> {
+        let schema_type = self.r#type.parse::<SchemaType>();
+        let schema_type = schema_type.map_err(|why| ApiError::invalid(why.to_string()))?;
+        let each = self.references.into_iter();
+        let references =
+            each.map(|(name, subject, version)| SchemaReference::new(name, subject, version));
+        Ok((self.subject, SchemaDefinition::new(schema_type, self.text, references.collect())))
+    }
 }
 
 fn version_row(version: &SchemaVersion) -> Value {
@@ -73,5 +98,34 @@ pub(super) async fn text(call: &ApiCall) -> ApiResult {
     let references = schema.references.iter().map(|reference| {
         json!({ "name": reference.name, "subject": reference.subject, "version": reference.version })
     });
-    Ok(json!({ "id": id, "text": schema.text, "references": Vec::from_iter(references) }))
+    Ok(json!({
+        "id": id, "text": schema.text, "references": Vec::from_iter(references),
+        "metadata": schema.contract.metadata, "rule_set": schema.contract.rule_set,
+    }))
+}
+
+/// Says whether a subject has a version, and gives a record for it unless none can be written.
+pub(super) async fn example(call: &ApiCall) -> ApiResult {
+    let SubjectQuery { subject } = call.input()?;
+    let admin = call.session.reader().await?;
+    if admin.describe_subject(&subject).await?.version(None).is_none() {
+        return Ok(json!({ "has_version": false, "text": null }));
+    }
+    let newest = SchemaChoice::new(&format!("{subject}:latest"), None);
+    let encoder = RecordEncoder::new(&admin, None, Some(newest)).await.ok();
+    Ok(json!({ "has_version": true, "text": encoder.and_then(|encoder| encoder.example_value()) }))
+}
+
+pub(super) async fn check(call: &ApiCall) -> ApiResult {
+    let (subject, schema) = call.input::<TypedSchema>()?.split()?;
+    let admin = call.session.reader().await?;
+    let found = admin.check_schema(&subject, &schema).await?;
+    let is_first = admin.describe_subject(&subject).await?.version(None).is_none();
+    Ok(json!({ "incompatibilities": found, "first_version": is_first }))
+}
+
+pub(super) async fn register(call: &ApiCall) -> ApiResult {
+    let (subject, schema) = call.input::<TypedSchema>()?.split()?;
+    let admin = call.session.writer().await?.admin();
+    Ok(version_row(&admin.register_schema(&subject, &schema).await?))
 }

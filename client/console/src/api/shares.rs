@@ -87,7 +87,7 @@ pub(super) async fn failed(call: &ApiCall) -> ApiResult {
     selection.skip = skip;
     selection.max_read_bytes = MOST_LETTER_BYTES;
     let found = call.session.reader().await?.failed_jobs(&group, &selection).await?;
-    let viewer = RecordViewer::new(&call.session, &call.site.mask, [None, None]).await?;
+    let viewer = RecordViewer::new(&call.session, &call.site.mask, [None, None], None).await?;
     let hides_names = matches!(viewer.mask, Mask::Everything);
     let mut rows = Vec::new();
     for job in found.jobs {

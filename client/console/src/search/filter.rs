@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::Value;
-use waymark_client::cli::reading::{Condition, ShownRecord};
+use waymark_client::cli::reading::{Condition, ShownRecord, UnseenFields};
 
 use crate::mask::Mask;
 use crate::response::{ApiError, ApiResult};
@@ -70,6 +70,10 @@ impl RecordFilter {
 
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub(super) fn unseen_fields(&self) -> UnseenFields {
+        UnseenFields::new(&self.0)
     }
 
     /// The record must be masked already, or the result would tell what is hidden.

@@ -25,7 +25,7 @@ use futures::{StreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
-use waymark_client::cli::reading::{RecordField, ShownAs};
+use waymark_client::cli::reading::{MapEntryCounting, RecordField, ShownAs};
 use waymark_client::{Admin, OffsetSpec, PartitionStatus};
 
 use self::export::{ExportFormat, SearchExport};
@@ -73,6 +73,7 @@ pub(crate) struct SearchRequest {
     /// `None` decodes a key by the schema that it names.
     key_as: Option<ShownAs>,
     value_as: Option<ShownAs>,
+    map_entries: Option<MapEntryCounting>,
     /// The fields that get a cell of their own.
     #[serde(default)]
     columns: Vec<String>,
@@ -114,7 +115,8 @@ impl Search {
             return Err(ApiError::invalid(format!("a search has at most {MOST_COLUMNS} columns")));
         }
         let columns = request.columns.iter().map(|name| RecordField::new(name)).collect();
-        let viewer = RecordViewer::new(session, mask, [request.key_as, request.value_as]).await?;
+        let shown_as = [request.key_as, request.value_as];
+        let viewer = RecordViewer::new(session, mask, shown_as, request.map_entries).await?;
         let (topic, is_backward) =
             (request.topic.clone(), matches!(request.from, SearchStart::Newest));
         let admin = &viewer.decoder.admin;
@@ -128,8 +130,9 @@ impl Search {
         {
             return Err(ApiError::not_found(format!("the topic has no partition {wanted}")));
         }
-        let undecoded = RefCell::default();
-        let reader = WindowReader { topic, viewer, filter, columns, is_backward, undecoded };
+        let (undecoded, unseen_fields) = (RefCell::default(), filter.unseen_fields().into());
+        let reader =
+            WindowReader { topic, viewer, filter, columns, is_backward, undecoded, unseen_fields };
         Ok(Self {
             reader,
             request,
@@ -248,9 +251,9 @@ impl Search {
         let cursor: Vec<&Unread> = self.unread.values().filter(|it| it.len() > 0).collect();
         let progress = json!({ "read": total - self.left(), "total": total, "bytes": self.bytes });
         let undecoded = self.reader.undecoded.take();
-        Ok(out
-            .send(json!({ "progress": progress, "undecoded": undecoded, "cursor": cursor }))
-            .await)
+        let mut last = json!({ "progress": progress, "undecoded": undecoded, "cursor": cursor });
+        last["unseen_fields"] = self.reader.unseen_fields.borrow().names().into();
+        Ok(out.send(last).await)
     }
 
     /// Shows the newest page of what each interval has added, and counts the rest as skipped.

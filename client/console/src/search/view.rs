@@ -80,6 +80,9 @@ fn converted(shown: Option<&ShownPart>, stored: Option<&Bytes>, usual: &str, mos
         let message = shown.and_then(|part| part.message.as_deref());
         json["schema"] =
             json!({ "id": schema.id, "subject": subject, "version": version, "message": message });
+        if let Some(other) = shown.and_then(|part| part.other_message.as_deref()) {
+            json["schema"]["other_message"] = other.into();
+        }
         let branches = shown.map(|part| &part.branches).filter(|named| !named.is_empty());
         if let Some(branches) = branches.filter(|_| most == WHOLE.value_bytes) {
             json["schema"]["branches"] = json!(branches);
@@ -115,16 +118,21 @@ pub(crate) fn record(
             if hides_names { json!({ "hidden": true }) } else { content(name, false, usize::MAX) };
         json!({ "key": name, "value": part(value, usize::MAX) })
     });
-    let cells = columns
-        .iter()
-        .map(|column| column.cell(record).map(|cell| content(&cell, false, extent.key_bytes)));
+    let cells = columns.iter().map(|column| {
+        column.cell_with_times(record).map(|cell| content(&cell, false, extent.key_bytes))
+    });
     let [key, value] = [
         ("key", &record.key, &stored.key, extent.key_bytes),
         ("value", &record.value, &stored.value, extent.value_bytes),
     ]
     .map(|(what, shown, bytes, most)| {
         let bytes = bytes.as_ref().filter(|_| extent.has_stored);
-        converted(shown.as_ref(), bytes, &format!("{}-{what}", stored.topic), most)
+        converted(
+            shown.as_ref().map(ShownPart::times_as_text),
+            bytes,
+            &format!("{}-{what}", stored.topic),
+            most,
+        )
     });
     // A mask takes the values of the headers, but may leave their names.
     let is_letter =

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use waymark_client::ConsumerRecord;
-use waymark_client::cli::reading::{Conversion, RecordDecoder, ShownAs, ShownRecord};
+use waymark_client::cli::reading::{
+    Conversion, MapEntryCounting, RecordDecoder, ShownAs, ShownPart, ShownRecord,
+};
 use waymark_node_base::mutants;
 
 use crate::mask::{Mask, Masked};
@@ -21,6 +23,7 @@ impl RecordViewer {
         session: &Session,
         mask: &Mask,
         [key_as, value_as]: [Option<ShownAs>; 2],
+        map_entries: Option<MapEntryCounting>,
     ) -> ApiResult<Self> {
         let as_stored = matches!(mask, Mask::Everything).then_some(ShownAs::Text);
         let decoder = RecordDecoder {
@@ -30,6 +33,8 @@ impl RecordViewer {
             value_as: as_stored.or(value_as),
             hides_bytes: !matches!(mask, Mask::Nothing),
             names_branches: true,
+            shows_times: true,
+            map_entries,
         };
         Ok(Self { decoder, mask: mask.clone() })
     }
@@ -50,27 +55,32 @@ fn hide(record: &mut ShownRecord, mask: &Mask) {
     record.stored.value = None;
     record.stored.headers.iter_mut().for_each(|header| header.value = None);
     let parts = [&mut record.key, &mut record.value].into_iter().chain(&mut record.header_values);
-    for part in parts.flatten() {
-        if part.schema().is_some() && mutants::planted!("mask-before-decode") {
-            continue;
-        }
-        if let Conversion::Failed(why) = &mut part.conversion {
-            *why = "the mask hides the reason, which could quote the record".into();
-        }
-        let masked = part.bytes.as_ref().map_or(Masked::Hidden, |bytes| mask.apply(bytes));
-        part.is_masked |= !matches!(masked, Masked::Whole(_));
-        part.bytes = masked.bytes().cloned();
-        if part.is_masked {
-            // They have the keys of hidden maps, and the types of hidden values.
-            part.branches.clear();
-        }
+    parts.flatten().for_each(|part| hide_part(part, mask));
+}
+
+fn hide_part(part: &mut ShownPart, mask: &Mask) {
+    if part.schema().is_some() && mutants::planted!("mask-before-decode") {
+        return;
+    }
+    if let Some(with_times) = &mut part.with_times {
+        hide_part(with_times, mask);
+    }
+    if let Conversion::Failed(why) = &mut part.conversion {
+        *why = "the mask hides the reason, which could quote the record".into();
+    }
+    let masked = part.bytes.as_ref().map_or(Masked::Hidden, |bytes| mask.apply(bytes));
+    part.is_masked |= !matches!(masked, Masked::Whole(_));
+    part.bytes = masked.bytes().cloned();
+    if part.is_masked {
+        // They have the keys of hidden maps, and the types of hidden values.
+        part.branches.clear();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use waymark_client::Header;
-    use waymark_client::cli::reading::{Condition, JsonRecord, RecordField, ShownPart};
+    use waymark_client::cli::reading::{Condition, JsonRecord, RecordField};
 
     use super::super::view::{self, WHOLE};
     use super::*;
@@ -90,6 +100,7 @@ mod tests {
         };
         let mut part = ShownPart::new(value.into(), conversion);
         part.branches.insert("/payer/iban/DE02".to_owned(), "long".to_owned());
+        part.with_times = Some(Box::new(part.clone()));
         let mut record = ShownRecord::new(stored, None, Some(part));
         let mask = Mask::new(false, &["*.iban".to_owned()]).unwrap();
         hide(&mut record, &mask);

@@ -197,3 +197,49 @@ test('a record that is edited and produced again keeps the branch of its union',
   const stored = (await cluster.run('consume till -e --value-as hex')).trim().split('\n');
   assert.deepEqual(stored.map((hex) => hex.slice(10)), ['0202', '0204', '0204']);
 });
+
+test('a person registers a schema after a check, produces its example, and finds that by its date', async () => {
+  await cluster.run('topic create visits');
+  const fields = [{ name: 'day', type: { type: 'int', logicalType: 'date' } }, { name: 'note', type: 'string', default: HOSTILE }];
+  const schema = (/** @type {object[]} */ ...more) => JSON.stringify({ type: 'record', name: 'Visit', fields: [...fields, ...more] }, null, 2);
+  const tab = await open(`${cluster.url()}#/schemas`);
+  const first = await dialogOf(tab, 'Register schema', { Subject: 'visits-value', Schema: schema() });
+  await button(first, 'Check compatibility').click();
+  await sees(first, 'has no version to compare it with');
+  await checkAccessibility(tab);
+  const registration = await copiedCommand(tab, first);
+  await button(first, 'Register').click();
+  await tab.getByRole('link', { name: 'Open version' }).click();
+  assert.match(await cluster.shell(registration), /as version 1/);
+  await sees(tab.getByRole('group', { name: 'Schema', exact: true }), '"day"');
+  const second = await dialogOf(tab, 'New version', { Schema: schema({ name: 'guests', type: 'int' }) });
+  await button(second, 'Check compatibility').click();
+  await sees(second, /would refuse it.*guests/);
+  await button(second, 'Cancel').click();
+
+  await show(tab, 'topic?name=visits');
+  const dialog = await dialogOf(tab, 'Produce record');
+  await eventually(async () => assert.match(await field(dialog, 'Value').inputValue(), /"day": "\d{4}-\d\d-\d\d"/));
+  await button(dialog, 'Produce').click();
+  await button(tab, 'Done').click();
+  await cluster.run('produce visits --schema visits-value', '{"day":20819}\n{"day":"1999-12-31"}');
+  await show(tab, 'topic?name=visits&columns=day&by=field&q=day=2027-01-01');
+  await sees(tab, 'Read 3 of 3 records, 1 found');
+  assert.equal((await rowsOf(tab, 'Records'))[0][4], '2027-01-01');
+  assert.equal(JSON.parse(await cluster.shell(await searchCommand(tab))).value.day, 20819);
+  await show(tab, 'topic?name=visits&by=field&q=dya=2027-01-01');
+  await sees(tab, 'No record that was read has the field value.dya');
+});
+
+test('a nested message whose index is in doubt is flagged, and the user chooses', async () => {
+  await cluster.run('topic create nested');
+  await register('nested-value', 'syntax = "proto3"; message M { map<int32, int32> m = 1; message A { int32 a = 1; } message B { int32 b = 1; } }', 'protobuf');
+  await cluster.run('produce nested --schema nested-value --message M.A', '{"a":7}');
+  const tab = await open(`${cluster.url()}#/topic?name=nested`);
+  await sees(tab, 'A message is in doubt');
+  await checkAccessibility(tab);
+  assert.equal(JSON.parse(await cluster.shell(await searchCommand(tab))).value_other_message, 'M.B');
+  await tab.getByRole('link', { name: 'Read as M.B' }).click();
+  await sees(tab, '{"b":7}');
+  assert.deepEqual(JSON.parse(await cluster.shell(await searchCommand(tab))).value, { b: 7 });
+});

@@ -2,14 +2,14 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, asApiError, stream } from '../api.js';
-import { Banner, Button, CopyCommand, Empty, ErrorBanner, meter, none, prose } from '../components/basics.js';
+import { Banner, Button, CopyCommand, Empty, ErrorBanner, meter, name, none, prose } from '../components/basics.js';
 import { Table } from '../components/table.js';
 import { count, plural, timestamp, visible } from '../format.js';
 import { html } from '../html.js';
 import { hrefWith, route } from '../router.js';
 import { consumeCommand, exportLink, searchRequest } from '../search.js';
 import { site } from '../site.js';
-import { RecordDialog, lacksCopy, preview, schemaLink, valuePreview } from './record.js';
+import { Ambiguity, RecordDialog, lacksCopy, preview, schemaLink, valuePreview } from './record.js';
 import { SearchForm } from './search-form.js';
 import { isCompacted } from './topics.js';
 
@@ -21,13 +21,16 @@ const NOTHING = {
   cursor: /** @type {Maybe<number[][]>} */ (null),
   error: /** @type {Maybe<ApiError>} */ (null),
   undecoded: /** @type {Maybe<Undecoded>} */ (null),
+  /** The fields of conditions that no record has had. Null until a page has been read. */
+  unseen: /** @type {Maybe<string[]>} */ (null),
   /** `left` is null until the server has said how much there is. */
   read: 0, left: /** @type {Maybe<number>} */ (null), skipped: 0, silent: 0, isRunning: false,
 };
 
 /** @param {typeof NOTHING} found @param {SearchLine} line @param {number} readBefore @returns {typeof NOTHING} */
-function withLine(found, { record, problem, progress, tail, cursor, error, undecoded }, readBefore) {
+function withLine(found, { record, problem, progress, tail, cursor, error, undecoded, unseen_fields: unseen }, readBefore) {
   const next = { ...found, cursor: cursor ?? found.cursor, undecoded: found.undecoded ?? undecoded ?? null };
+  if (unseen) next.unseen = unseen.filter((field) => found.unseen?.includes(field) ?? true);
   if (record) next.records = [...found.records, record];
   if (problem) next.problems = { ...found.problems, [problem.partition]: problem.message };
   if (progress) Object.assign(next, { read: readBefore + progress.read, left: progress.total - progress.read });
@@ -107,11 +110,12 @@ const Exports = ({ topic }) => [['jsonl', 'JSON lines'], ['csv', 'CSV']].map(([f
   html`<a class="button quiet" download="${topic}.${format}" href=${exportLink(topic, format)} title="All matches, and not only those on this page">Export ${label}</a>`);
 
 /** @param {{ found: typeof NOTHING }} props */
-function Problems({ found: { error, problems, undecoded } }) {
+function Problems({ found: { error, problems, undecoded, unseen } }) {
   const all = Object.entries(problems);
   return html`<${ErrorBanner} error=${error} />
     ${all.slice(0, 5).map(([partition, why]) => html`<${Banner} tone="unknown"><b>Partition ${partition}:</b> ${prose(why)}<//>`)}
     ${all.length > 5 && html`<${Banner} tone="unknown">${count(all.length - 5)} more partitions could not be read.<//>`}
+    ${unseen?.map((field) => html`<${Banner} tone="note">No record that was read has the field <code>${name(field)}</code>.<//>`)}
     ${undecoded && html`<${Banner} tone="unknown" action=${html`<a class="button" href=${recordLink(undecoded)}>Open record</a>`}>
       <b>Matches may be missing.</b> In at least one record, ${prose(undecoded.message)}
     <//>`}`;
@@ -145,6 +149,7 @@ export function Messages({ topic, refusal }) {
       </div>
     </div>
     <${Problems} found=${found} />
+    ${!params.record && html`<${Ambiguity} records=${rows} />`}
     ${params.latest && rows.length > 1 && html`<${Banner} tone="unknown">Producers have sent this key to several partitions, and compaction keeps its latest value in each. The newest timestamp comes first.<//>`}
     ${rows.length > 0 && html`<${Table} label="Records" columns=${columns} rows=${rows} id=${(/** @type {LogRecord} */ it) => `${it.partition}:${it.offset}`} />`}
     ${!rows.length && (isTail ? !found.error : isDone && !found.left) && html`<${Empty} title=${emptyTitle} />`}

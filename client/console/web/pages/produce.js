@@ -1,7 +1,7 @@
 // The dialog that produces one record, and shows how safe it is.
 
-import { useState } from 'preact/hooks';
-import { change } from '../api.js';
+import { useEffect, useState } from 'preact/hooks';
+import { change, get } from '../api.js';
 import { command } from '../command.js';
 import { Banner, Button, Field, name } from '../components/basics.js';
 import { ChangeDialog } from '../components/dialog.js';
@@ -93,11 +93,23 @@ function receiptOf({ topic, partition, offset, durable_replicas: durable, replic
   <//>${guess && html`<${Banner} tone="warning"><b>A branch was guessed:</b> ${name(guess)}. To choose one, write {"BRANCH": VALUE}.<//>`}`;
 }
 
+/** Returns an example by the newest version of a subject, if it has one. @param {string} subject @param {boolean} hasLines @returns {Promise<Maybe<Typed>>} */
+async function exampleOf(subject, hasLines) {
+  const { has_version: hasVersion, text } = await get('schema/example', { subject }).catch(() => ({}));
+  return hasVersion ? { format: 'schema', subject, text: (hasLines && text && indented(text)) || (text ?? '') } : null;
+}
+
 /** @param {{ topic: string, like?: LogRecord }} props */
 export function ProduceRecord({ topic, like }) {
   const originalKey = typedFrom(like?.key ?? null);
   const [key, setKey] = useState(originalKey);
   const [value, setValue] = useState(like ? typedFrom(like.value, true) : BLANK);
+  useEffect(() => {
+    if (like) return;
+    // What the user has typed meanwhile stays.
+    exampleOf(`${topic}-key`, false).then((example) => setKey((old) => (old === originalKey && example) || old));
+    exampleOf(`${topic}-value`, true).then((example) => setValue((old) => (old === BLANK && example) || old));
+  }, []);
   const [headers, setHeaders] = useState((like?.headers ?? []).map((it) => [it.key, it.value ?? { text: '' }].map((part) => typedFrom(part))));
   const [typedPartition, setPartition] = useState(/** @type {string | null} */ (null));
   // Another partitioner may have chosen the partition, and the records of one key must stay together.

@@ -9,7 +9,7 @@ import { Dialog } from '../components/dialog.js';
 import { bytes, bytesOf, count, hex, plural, timestamp } from '../format.js';
 import { html } from '../html.js';
 import { coloured, indented } from '../json.js';
-import { href, route, setParams } from '../router.js';
+import { href, hrefWith, route, setParams } from '../router.js';
 import { decodingOptions } from '../search.js';
 import { openDialog, site } from '../site.js';
 import { ProduceRecord } from './produce.js';
@@ -53,6 +53,17 @@ export function schemaLink(part) {
   if (!part?.schema) return null;
   const { id, subject, version } = part.schema;
   return subject == null ? `Id ${id}` : html`<a href=${href('subject', { name: subject, version })} title="Id ${id}">${name(subject)} v${version}</a>`;
+}
+
+/** Lets the user choose if a key or a value of these records may be one of two messages. @param {{ records: LogRecord[] }} props */
+export function Ambiguity({ records }) {
+  const schema = records.flatMap((record) => [record.value, record.key]).find((part) => part?.schema?.other_message)?.schema;
+  if (!schema?.other_message) return null;
+  const choices = [['counted', schema.message ?? ''], ['skipped', schema.other_message]]
+    .map(([how, message]) => html`<a class="button" href=${hrefWith({ map_entries: how })}>Read as ${name(message)}</a>`);
+  return html`<${Banner} tone="warning" action=${choices}>
+    <b>A message is in doubt.</b> It is decoded as ${name(schema.message ?? '')}, but it is ${name(schema.other_message)} if its producer has skipped the entries of maps, as Confluent's client on npm does.
+  <//>`;
 }
 
 /** @param {Uint8Array} data @param {number} first */
@@ -117,9 +128,9 @@ export function RecordDialog({ topic, at, refusal }) {
   const [partition, offset] = at.split(':');
   const [{ record, error }, setState] = useState(/** @type {{ record?: LogRecord, error?: unknown }} */ ({}));
   useEffect(() => {
-    const { key_as: keyAs, value_as: valueAs } = route().params;
-    get('record', { topic, partition, offset, key_as: keyAs, value_as: valueAs }).then((found) => setState({ record: found }), (thrown) => setState({ error: asApiError(thrown) }));
-  }, []);
+    const { key_as: keyAs, value_as: valueAs, map_entries: mapEntries } = route().params;
+    get('record', { topic, partition, offset, key_as: keyAs, value_as: valueAs, map_entries: mapEntries }).then((found) => setState({ record: found }), (thrown) => setState({ error: asApiError(thrown) }));
+  }, [route().params.map_entries]);
   const close = () => setParams({ record: null });
   const again = () => {
     close();
@@ -132,6 +143,7 @@ export function RecordDialog({ topic, at, refusal }) {
     <div class="body record">${!record ? html`<${Pending} error=${error} />` : html`
       <p class="muted">${timestamp(record.timestamp)} · timestamp ${record.timestamp}</p>
       ${record.letter && html`<${Banner} tone="note"><p>A dead letter of ${groupLink(record.letter.group)} for ${originalLink(record.letter)}: ${fate(record.letter)}.</p><//>`}
+      <${Ambiguity} records=${[record]} />
       <${Content} label="Key" part=${record.key} absent=${lacksCopy(record) ? 'not copied' : 'no key'} file="${file}.key" />
       <${Content} label="Value" part=${record.value} absent=${lacksCopy(record) ? 'not copied' : 'tombstone'} file="${file}.value" />
       ${record.header_count > 0 && html`<section>

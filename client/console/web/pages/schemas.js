@@ -1,14 +1,14 @@
 // Schemas: the subjects of the registry, each with its newest version and its rules.
 
 import { command } from '../command.js';
-import { Card, Empty, PageHead, badge, name, none, prose } from '../components/basics.js';
+import { Action, Card, Empty, PageHead, badge, name, none, prose } from '../components/basics.js';
 import { Filter, PagedTable, useTable } from '../components/table.js';
 import { count, dateTime, plural, sentence } from '../format.js';
 import { html } from '../html.js';
 import { href } from '../router.js';
+import { site } from '../site.js';
+import { FORMATS, RegisterSchema } from './register-schema.js';
 
-/** @type {Record<string, string>} */
-const FORMATS = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' };
 /** @type {Record<string, string>} */
 const MODES = { READONLY: 'read-only', IMPORT: 'importing' };
 
@@ -36,9 +36,11 @@ export default function SchemasPage() {
   /** @type {import('../poll.js').Polled<Page<SubjectRow> & { rules: SubjectRules }>} */
   const polled = useTable('schema/list', {}, 'name');
   const empty = html`<${Empty} title="No schemas yet">
-    ${prose('Serializers register their schemas themselves. `waymark schema register SUBJECT FILE` does it by hand, and `waymark schema import URL` copies another registry.')}
+    ${prose('Serializers register their schemas themselves. You can register one here, and `waymark schema import URL` copies another registry.')}
   <//>`;
-  return html`<${PageHead} title="Schemas" beside=${polled.data && modeOf(polled.data.rules)} command=${command('schema list')} />
+  return html`<${PageHead} title="Schemas" beside=${polled.data && modeOf(polled.data.rules)} command=${command('schema list')}>
+      <${Action} kind="primary" refusal=${site.info.read_only ? 'This console is read-only' : null} dialog=${html`<${RegisterSchema} />`}>Register schema<//>
+    <//>
     <${Card} title=${polled.data ? plural(polled.data.total, 'subject') : 'Subjects'} tools=${html`<${Filter} label="Filter by name" />`}>
       <${PagedTable} label="Subjects" polled=${polled} columns=${COLUMNS} usualSort="name" empty=${empty} id=${(/** @type {SubjectRow} */ row) => row.name} />
     <//>`;

@@ -17,6 +17,7 @@ const FILTERS = [['', 'Text'], ['key', 'Key'], ['field', 'JSON field'], ['header
 const EXAMPLES = { '': 'A part of the key or the value', key: 'The whole key', field: 'customer.id=42', header: 'name, or name=value', regex: 'order-\\d+' };
 const OPERATORS = ['=', '!=', '<', '<=', '>', '>=', 'contains', 'matches', 'exists'].map((operator) => [operator, operator]);
 const SHOWN_AS = [['', 'Automatic'], ['text', 'Text'], ['hex', 'Hex'], ['integer', 'Integer'], ['long', 'Long'], ['double', 'Double'], ['uuid', 'UUID']];
+const MAP_ENTRIES = [['', 'Not chosen'], ['counted', 'Counted'], ['skipped', 'Skipped']];
 /** @type {Record<string, object>} */
 const START_FIELDS = { time: { label: 'Time', type: 'datetime-local', step: 1 }, offset: { label: 'Offset', type: 'number', min: 0 }, group: { label: 'Group' } };
 
@@ -34,10 +35,10 @@ const Conditions = ({ rows, set }) => rows.map((row, at) => {
 
 /** @param {{ topic: Topic, onSearch: () => void }} props */
 export function SearchForm({ topic, onSearch }) {
-  const { from = '', at = '', partition = '', by = '', q = '', columns = '', key_as: keyAs = '', value_as: valueAs = '', tail } = route().params;
-  const [typed, setTyped] = useState({ from, at: from === 'time' ? toTimeInput(Number(at)) : at, partition, by, q, columns, key_as: keyAs, value_as: valueAs });
+  const { from = '', at = '', partition = '', by = '', q = '', columns = '', key_as: keyAs = '', value_as: valueAs = '', map_entries: mapEntries = '', tail } = route().params;
+  const [typed, setTyped] = useState({ from, at: from === 'time' ? toTimeInput(Number(at)) : at, partition, by, q, columns, key_as: keyAs, value_as: valueAs, map_entries: mapEntries });
   const [rows, setRows] = useState(conditionRows());
-  const [showsColumns, setShowsColumns] = useState(Boolean(columns || keyAs || valueAs));
+  const [showsColumns, setShowsColumns] = useState(Boolean(columns || keyAs || valueAs || mapEntries));
   /** @param {keyof typeof typed} name */
   const bound = (name) => ({ value: typed[name], set: (/** @type {string} */ text) => setTyped((old) => ({ ...old, [name]: text })) });
   const startField = START_FIELDS[typed.from];
@@ -70,6 +71,7 @@ export function SearchForm({ topic, onSearch }) {
     ${showsColumns && html`<div class="row">
       <${Field} label="Key as" options=${SHOWN_AS} ...${bound('key_as')} />
       <${Field} label="Value as" options=${SHOWN_AS} ...${bound('value_as')} />
+      ${mapEntries && html`<${Field} label="Protobuf's map entries" options=${MAP_ENTRIES} ...${bound('map_entries')} />`}
       <${Field} grow label="Fields as columns" placeholder="status, customer.city, header.trace" ...${bound('columns')} />
       <button type="submit">Apply</button>
     </div>`}

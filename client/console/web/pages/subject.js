@@ -2,7 +2,7 @@
 
 import { useMemo } from 'preact/hooks';
 import { command } from '../command.js';
-import { Button, Card, Empty, Field, PageHead, Pending, Stats, badge, copy, marked, name, none } from '../components/basics.js';
+import { Action, Button, Card, Empty, Field, PageHead, Pending, Stats, badge, copy, marked, name, none, useRefusal } from '../components/basics.js';
 import { Table } from '../components/table.js';
 import { difference } from '../difference.js';
 import { count, dateTime, plural } from '../format.js';
@@ -10,6 +10,7 @@ import { html } from '../html.js';
 import { coloured, indented } from '../json.js';
 import { usePoll } from '../poll.js';
 import { href, hrefWith, route, setParams } from '../router.js';
+import { RegisterSchema } from './register-schema.js';
 import { formatOf, levelOf, modeOf } from './schemas.js';
 
 /** What a browser colours, and shows of a difference, without a pause. */
@@ -28,8 +29,16 @@ function useSchema(version) {
 /** @param {SchemaText} schema */
 const laidOut = (schema) => indented(schema.text) ?? schema.text.replaceAll('\r\n', '\n').trimEnd();
 
+/** Returns the label and the text of its metadata and of its rules. @param {SchemaText} schema */
+const contractOf = (schema) => Object.entries({ Metadata: schema.metadata, Rules: schema.rule_set })
+  .flatMap(([label, json]) => (json ? [[label, indented(json) ?? json]] : []));
+
 /** @param {SchemaText} schema */
-const linesOf = (schema) => [...schema.references.map((one) => `// ${one.name} is version ${one.version} of ${one.subject}`), ...laidOut(schema).split('\n')];
+const linesOf = (schema) => [
+  ...schema.references.map((one) => `// ${one.name} is version ${one.version} of ${one.subject}`),
+  ...laidOut(schema).split('\n'),
+  ...contractOf(schema).flatMap(([label, text]) => [`// ${label}`, ...text.split('\n')]),
+];
 
 /** @param {{ schema: SchemaText }} props */
 function Text({ schema }) {
@@ -41,7 +50,8 @@ function Text({ schema }) {
   const references = schema.references.map(({ name: own, subject, version }) => html`<p>
     Takes <code>${name(own)}</code> from <a href=${href('subject', { name: subject, version })}>${name(subject)}, version ${version}</a>
   </p>`);
-  return html`<div class="schema">${references}<pre tabindex="0" role="group" aria-label="Schema">${shown}</pre></div>`;
+  const contract = contractOf(schema).map(([label, text]) => html`<p>${label}</p><pre tabindex="0" role="group" aria-label=${label}>${marked(text, true)}</pre>`);
+  return html`<div class="schema">${references}<pre tabindex="0" role="group" aria-label="Schema">${shown}</pre>${contract}</div>`;
 }
 
 /** @param {{ before: SchemaText, after: SchemaText }} props */
@@ -97,6 +107,16 @@ function Versions({ subject: { rows, total }, chosen }) {
   <//>`;
 }
 
+/** Opens the dialog with the newest version's text. @param {{ subject: string, newest: VersionRow | undefined }} props */
+function NewVersion({ subject, newest }) {
+  const refusal = useRefusal('topic', subject.replace(/-(key|value)$/, ''));
+  const { data, error } = useSchema(newest);
+  const references = data?.references.map((one) => `${one.name}=${one.subject}:${one.version}`).join('\n');
+  const like = data ? { subject, type: newest?.type, text: laidOut(data), references } : { subject };
+  return html`<${Action} kind="primary" refusal=${refusal('write') ?? (newest && !data && !error ? 'The newest version is loading' : null)}
+    dialog=${html`<${RegisterSchema} like=${like} />`}>New version<//>`;
+}
+
 /** @param {{ subject: string }} props */
 export default function SubjectPage({ subject }) {
   /** @type {import('../poll.js').Polled<Subject>} */
@@ -105,7 +125,7 @@ export default function SubjectPage({ subject }) {
   const newest = data?.rows.find((row) => !row.deleted);
   const chosen = version ? data?.rows.find((row) => String(row.version) === version) : (newest ?? data?.rows[0]);
   const head = html`<${PageHead} title=${name(subject)} above=${['schemas', 'Schemas']} beside=${data && modeOf(data.rules)}
-    command=${command('schema show', [subject], { version })} />`;
+    command=${command('schema show', [subject], { version })}>${data && html`<${NewVersion} subject=${subject} newest=${newest} />`}<//>`;
   if (!data) return html`${head}<${Pending} error=${error} />`;
   return html`${head}
     <${Stats} items=${[

@@ -8,7 +8,7 @@ use super::super::exit::EXIT_CODES;
 use super::super::format::{Format, TOKENS};
 use super::super::offset_arg::{OFFSET_FORMS, OffsetArg};
 use super::super::reach::ReachArguments;
-use super::super::reading::{Condition, ShownAs};
+use super::super::reading::{Condition, MapEntryCounting, ShownAs};
 
 /// Prints records until it is stopped, until --count, or with --exit-at-end until the end as it was
 /// at the start.
@@ -43,6 +43,10 @@ pub struct ConsumeArguments {
     /// Print values as this
     #[arg(long, value_enum, value_name = "WHAT")]
     pub(super) value_as: Option<ShownAs>,
+    /// Whether the producer of Protobuf has counted maps among nested messages. Confluent's client
+    /// on npm skips them [default: counted, with a note where that matters]
+    #[arg(long, value_enum, value_name = "HOW")]
+    pub(super) map_entries: Option<MapEntryCounting>,
     /// Only records for which this holds, such as 'total > 100'; may be repeated. It names a field
     /// of the decoded value, key, key.FIELD, value, header.NAME, or * for key or value; then =, !=,
     /// <, <=, >, >=, contains, matches (a regular expression) or exists

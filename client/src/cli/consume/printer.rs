@@ -8,7 +8,9 @@ use waymark_proto::printable::printable_json;
 use super::super::exit::{Exit, Failure};
 use super::super::format::{Format, JsonRecord};
 use super::super::output::Output;
-use super::super::reading::{Condition, RecordDecoder, ShownAs, ShownPart, ShownRecord, hex};
+use super::super::reading::{
+    Condition, RecordDecoder, ShownAs, ShownPart, ShownRecord, UnseenFields, hex,
+};
 use super::arguments::ConsumeArguments;
 use crate::admin::Admin;
 use crate::record::ConsumerRecord;
@@ -28,6 +30,8 @@ pub(super) struct RecordPrinter {
     /// The text goes to the command of `--exec`, even if the output is a terminal.
     feeds_command: bool,
     undecoded: u64,
+    has_noted_ambiguity: bool,
+    unseen_fields: UnseenFields,
 }
 
 impl RecordPrinter {
@@ -36,12 +40,11 @@ impl RecordPrinter {
         let usual = (!reads_schemas).then_some(ShownAs::Text);
         let converts = reads_schemas || arguments.key_as.or(arguments.value_as).is_some();
         let decoder = converts.then(|| RecordDecoder {
-            admin,
-            schemas: Arc::default(),
             key_as: arguments.key_as.or(usual),
             value_as: arguments.value_as.or(usual),
-            hides_bytes: false,
-            names_branches: false,
+            shows_times: !arguments.conditions.is_empty(),
+            map_entries: arguments.map_entries,
+            ..RecordDecoder::new(admin, Arc::default())
         });
         Self {
             format: arguments.format.clone(),
@@ -51,6 +54,8 @@ impl RecordPrinter {
             commits: arguments.commits(),
             feeds_command: arguments.exec.is_some(),
             undecoded: 0,
+            has_noted_ambiguity: false,
+            unseen_fields: UnseenFields::new(&arguments.conditions),
         }
     }
 
@@ -75,6 +80,8 @@ impl RecordPrinter {
             return Err(error.into());
         }
         self.note_problem(&shown);
+        self.note_ambiguity(&shown);
+        self.unseen_fields.see(&shown);
         if !self.conditions.iter().all(|condition| condition.holds(&shown)) {
             return self.pass_over(&shown).map(|()| false);
         }
@@ -114,8 +121,24 @@ impl RecordPrinter {
         }
     }
 
-    /// Counts the records that have had no note of their own.
+    fn note_ambiguity(&mut self, shown: &ShownRecord) {
+        if !self.has_noted_ambiguity
+            && let Some(doubt) = shown.ambiguity()
+        {
+            self.has_noted_ambiguity = true;
+            let ConsumerRecord { topic, partition, offset, .. } = &shown.stored;
+            print_note!(
+                "note: {topic}/{partition}, offset {offset}: {doubt}. Choose with --map-entries \
+                 counted or skipped; later records get no such note"
+            );
+        }
+    }
+
+    /// Names the fields that no record has had, and counts the records without a note of their own.
     pub(super) fn print_summary(&self) {
+        for name in self.unseen_fields.names() {
+            print_note!("note: no record that was read has the field {name:?}");
+        }
         if self.undecoded > MOST_NOTES {
             print_note!("note: {} records in all were not decoded", self.undecoded);
         }

@@ -67,14 +67,8 @@ pub(super) async fn run(
     let waiting = unwritten_letters(&admin, &group).await?;
     let found = admin.failed_jobs(&group, &selection).await;
     let found = found.map_err(|error| refused(&group, &error))?;
-    let decoder = RecordDecoder {
-        admin,
-        schemas: Arc::default(),
-        key_as: None,
-        value_as: None,
-        hides_bytes: false,
-        names_branches: true,
-    };
+    let decoder =
+        RecordDecoder { names_branches: true, ..RecordDecoder::new(admin, Arc::default()) };
     let mut records = Vec::new();
     for job in &found.jobs {
         records.push(match job.record.clone() {

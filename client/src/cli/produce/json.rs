@@ -64,6 +64,11 @@ struct Written<'a> {
     /// Why `consume` has left the bytes as they were.
     key_error: Option<IgnoredAny>,
     value_error: Option<IgnoredAny>,
+    /// A doubt of `consume`. The same message gives the same index again, whoever has counted.
+    #[serde(rename = "key_other_message")]
+    _key_other_message: Option<IgnoredAny>,
+    #[serde(rename = "value_other_message")]
+    _value_other_message: Option<IgnoredAny>,
     #[serde(default)]
     headers: Vec<WrittenHeader>,
 }

@@ -6,9 +6,10 @@ use std::str::FromStr;
 
 use regex::bytes::{Regex, RegexBuilder};
 use serde_json::value::RawValue;
+use waymark_schemas::TimeValue;
 
 use super::decimal::ExactNumber;
-use super::field::{FieldValue, RecordField};
+use super::field::{FieldValue, RecordField, TimesAs};
 use super::shown::ShownRecord;
 
 const MOST_PATTERN_BYTES: usize = 1 << 20;
@@ -22,7 +23,9 @@ const FORM: &str = "write FIELD OPERATOR VALUE, such as customer.id = 42; the op
 /// A field, and what must hold for it. No condition holds for a field that a record lacks.
 #[derive(Debug, Clone)]
 pub struct Condition {
-    field: RecordField,
+    /// The field as the user has named it.
+    pub(super) name: String,
+    pub(super) field: RecordField,
     test: FieldTest,
 }
 
@@ -39,24 +42,39 @@ enum FieldTest {
 struct Operand {
     text: String,
     number: Option<ExactNumber>,
+    time: Option<TimeValue>,
     is_null: bool,
 }
 
 impl Operand {
     fn new(written: &str) -> Self {
         match serde_json::from_str(written) {
-            Ok(text) => Self { text, number: None, is_null: false },
+            Ok(text) => Self { text, number: None, time: None, is_null: false },
             Err(_) => Self {
                 text: written.to_owned(),
                 number: ExactNumber::parse(written.as_bytes()),
+                time: TimeValue::parse(written),
                 is_null: written == "null",
             },
         }
     }
 
+    /// A date or a time is compared with the text of Avro's, and anything else with their numbers.
+    fn times(&self) -> TimesAs {
+        TimeValue::parse(&self.text).map_or(TimesAs::Numbers, |_| TimesAs::Text)
+    }
+
+    fn order_of_time(&self, value: FieldValue<'_>) -> Option<Ordering> {
+        let own = self.time?;
+        TimeValue::parse(str::from_utf8(&value.text()?).ok()?)?.compare(own)
+    }
+
     /// Returns how a value compares with this, if it does. A string may hold a number, as those of
     /// Protobuf's 64 bits do.
     fn order_of(&self, value: FieldValue<'_>) -> Option<Ordering> {
+        if let Some(order) = self.order_of_time(value) {
+            return Some(order);
+        }
         match (value.text(), &self.number) {
             (Some(text), Some(number)) => Some(ExactNumber::parse(&text)?.compare(number)),
             // A time in milliseconds is neither before nor after a date.
@@ -141,7 +159,7 @@ impl FromStr for Condition {
             ("matches", false) => pattern(&operand.text, false)?,
             _ => return Err(FORM.to_owned()),
         };
-        Ok(Self { field: RecordField::new(&name), test })
+        Ok(Self { field: RecordField::new(&name), name, test })
     }
 }
 
@@ -165,7 +183,22 @@ impl Condition {
     /// Returns whether it holds for a record.
     #[must_use]
     pub fn holds(&self, record: &ShownRecord) -> bool {
-        let values = self.field.values(record);
+        match &self.test {
+            FieldTest::Exists => self.holds_with(record, TimesAs::Numbers),
+            FieldTest::Pattern(_) => {
+                let has_times =
+                    record.key.iter().chain(&record.value).any(|part| part.with_times.is_some());
+                self.holds_with(record, TimesAs::Numbers)
+                    || (has_times && self.holds_with(record, TimesAs::Text))
+            }
+            FieldTest::Ordered(operand, _) | FieldTest::Differs(operand) => {
+                self.holds_with(record, operand.times())
+            }
+        }
+    }
+
+    fn holds_with(&self, record: &ShownRecord, times: TimesAs) -> bool {
+        let values = self.field.values(record, times);
         let any = |test: &dyn Fn(FieldValue<'_>) -> bool| {
             values.iter().any(|value| any_item(*value, 0, test))
         };
@@ -217,6 +250,22 @@ mod tests {
                note = null; note != x; empty="#,
             r#"id = 9007199254740992; total = "19.9"; total > 100; zip = 1234; city > 5; note > a;
                note = "null"; note != null; city = kraków; id > 1999-01-01; id < a"#,
+        );
+    }
+
+    #[test]
+    fn a_time_compares_as_a_time_and_its_number_as_a_number() {
+        let decoded = |json: &'static str| {
+            ShownPart::new(json.into(), Conversion::Schema(Default::default()))
+        };
+        let with_times = Some(Box::new(decoded(r#"{"placed":"2027-01-01T00:30:00Z"}"#)));
+        let mut record = order();
+        record.value = Some(ShownPart { with_times, ..decoded(r#"{"placed":1798763400000}"#) });
+        check(
+            &record,
+            r#"placed > 2020-01-01; placed = 2027-01-01T01:30+01:00; placed < 2026-12-31T23:45-01:00;
+               placed > "2027-01-01"; placed = 1798763400000; * contains 2027-01; * contains 17987"#,
+            "placed < 2020-01-01; placed != 2027-01-01 00:30; placed < 2027",
         );
     }
 

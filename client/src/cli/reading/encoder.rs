@@ -2,7 +2,7 @@
 //! schema's id, and the payload.
 
 use waymark_proto::schemas::{KEY_SCHEMA_HEADER, SchemaKey, SchemaType, VALUE_SCHEMA_HEADER};
-use waymark_schemas::{Branches, EncodedValue, Schema};
+use waymark_schemas::{Branches, EncodedValue, Schema, rule_for_writing};
 
 use super::schema_cache::parse;
 use crate::admin::Admin;
@@ -76,6 +76,12 @@ impl PartEncoder {
             return Err(EncoderError::Unusable(why));
         }
         let registered = admin.schema(SchemaKey::Id(found.id)).await?;
+        if let Some(rule) = rule_for_writing(&registered.definition.contract) {
+            return Err(EncoderError::Unusable(format!(
+                "{name} has the rule {rule:?}, which a producer must run and which may demand \
+                 encryption: write with a serializer that runs rules, such as Confluent's"
+            )));
+        }
         let schema = parse(registered).await.map_err(EncoderError::Unusable)?;
         Ok(Self { id: found.id, schema, name, message })
     }
@@ -113,6 +119,12 @@ impl RecordEncoder {
             }
         }
         Ok(encoder)
+    }
+
+    /// Returns the JSON of a value for a person to begin with.
+    #[must_use]
+    pub fn example_value(&self) -> Option<String> {
+        self.value.as_ref()?.schema.example()
     }
 
     /// Replaces the JSON of a record. An absent key and a tombstone stay as they are. Returns

@@ -24,6 +24,13 @@ enum FieldSource {
     Header(String),
 }
 
+/// How Avro's dates and times appear.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TimesAs {
+    Numbers,
+    Text,
+}
+
 /// One value that a field has.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum FieldValue<'a> {
@@ -87,11 +94,18 @@ impl RecordField {
     }
 
     /// Returns its values: several for a repeated header, or for a path through an array.
-    pub(super) fn values<'a>(&self, record: &'a ShownRecord) -> Vec<FieldValue<'a>> {
-        let whole =
-            |part: &'a Option<ShownPart>| part.as_ref().map_or(FieldValue::Absent, FieldValue::of);
-        let within = |part: &'a Option<ShownPart>, path| {
-            let json = part.as_ref().and_then(|part| part.bytes.as_deref());
+    pub(super) fn values<'a>(
+        &self,
+        record: &'a ShownRecord,
+        times: TimesAs,
+    ) -> Vec<FieldValue<'a>> {
+        let form = |part: &'a Option<ShownPart>| {
+            part.as_ref()
+                .map(|part| if times == TimesAs::Text { part.times_as_text() } else { part })
+        };
+        let whole = |part| form(part).map_or(FieldValue::Absent, FieldValue::of);
+        let within = |part, path| {
+            let json = form(part).and_then(|part| part.bytes.as_deref());
             json.and_then(|json| values_at(json, path)).unwrap_or_default()
         };
         match &self.0 {
@@ -112,7 +126,18 @@ impl RecordField {
     /// Returns what a column shows: the text of its values with commas between them.
     #[must_use]
     pub fn cell(&self, record: &ShownRecord) -> Option<Bytes> {
-        let texts = Vec::from_iter(self.values(record).into_iter().filter_map(FieldValue::text));
+        self.joined(record, TimesAs::Numbers)
+    }
+
+    /// Like [`Self::cell`], with Avro's dates and times as text.
+    #[must_use]
+    pub fn cell_with_times(&self, record: &ShownRecord) -> Option<Bytes> {
+        self.joined(record, TimesAs::Text)
+    }
+
+    fn joined(&self, record: &ShownRecord, times: TimesAs) -> Option<Bytes> {
+        let texts =
+            Vec::from_iter(self.values(record, times).into_iter().filter_map(FieldValue::text));
         (!texts.is_empty()).then(|| texts.join(&b", "[..]).into())
     }
 }

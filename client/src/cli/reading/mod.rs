@@ -4,6 +4,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `condition` | which records match |
+//! | `unseen_fields` | the fields of conditions that no record has |
 //! | `field` | naming a part of a record, and finding it |
 //! | `decimal` | comparing numbers exactly |
 //! | `encoder` | turning JSON into keys and values with a schema's id |
@@ -16,11 +17,15 @@ mod encoder;
 mod field;
 mod schema_cache;
 mod shown;
+mod unseen_fields;
 
 pub use super::format::JsonRecord;
 pub use condition::Condition;
 pub use encoder::{EncoderError, PartNames, RecordEncoder, SchemaChoice};
 pub use field::RecordField;
 pub use schema_cache::{SchemaCache, SchemaOrigin};
-pub use shown::{Conversion, RecordDecoder, ShownAs, ShownPart, ShownRecord, hex};
+pub use shown::{
+    Conversion, MapEntryCounting, RecordDecoder, ShownAs, ShownPart, ShownRecord, hex,
+};
+pub use unseen_fields::UnseenFields;
 pub use waymark_schemas::Branches;

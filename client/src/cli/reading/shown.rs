@@ -7,7 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use uuid::Uuid;
 use waymark_proto::schemas::{KEY_SCHEMA_HEADER, SchemaKey, VALUE_SCHEMA_HEADER};
-use waymark_schemas::{Branches, DecodeOptions, DecodedValue, HIDDEN_BYTES, SchemaError};
+use waymark_schemas::{
+    Branches, DecodeOptions, DecodedValue, HIDDEN_BYTES, MapEntries, SchemaError,
+};
 
 use super::schema_cache::{CachedSchema, NoSchema, SchemaCache, SchemaOrigin};
 use crate::admin::Admin;
@@ -27,6 +29,15 @@ pub enum ShownAs {
     Long,
     Double,
     Uuid,
+}
+
+/// Whether a producer of Protobuf has counted the entries of maps among nested messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "help would give each name a line of its own")]
+pub enum MapEntryCounting {
+    Counted,
+    Skipped,
 }
 
 /// Writes two hexadecimal digits for each byte.
@@ -90,6 +101,10 @@ pub struct ShownPart {
     pub message: Option<String>,
     /// The branches that its JSON leaves open.
     pub branches: Branches,
+    /// The message that it is instead, if its producer has skipped the entries of maps.
+    pub other_message: Option<String>,
+    /// The same part with Avro's dates and times as text, if its schema has any.
+    pub with_times: Option<Box<Self>>,
 }
 
 impl ShownPart {
@@ -102,7 +117,15 @@ impl ShownPart {
             conversion,
             message: None,
             branches: Branches::new(),
+            other_message: None,
+            with_times: None,
         }
+    }
+
+    /// Returns the form in which dates and times are text.
+    #[must_use]
+    pub fn times_as_text(&self) -> &Self {
+        self.with_times.as_deref().unwrap_or(self)
     }
 
     pub(in crate::cli) fn stored(bytes: &Bytes) -> Self {
@@ -168,6 +191,19 @@ impl ShownRecord {
         })
     }
 
+    /// Returns the two messages that the value or the key may be, as a sentence.
+    #[must_use]
+    pub fn ambiguity(&self) -> Option<String> {
+        [("value", &self.value), ("key", &self.key)].into_iter().find_map(|(what, part)| {
+            let (message, other) =
+                part.as_ref()?.message.as_ref().zip(part.as_ref()?.other_message.as_ref())?;
+            Some(format!(
+                "the {what} is decoded as {message}, but it is {other} if its producer has skipped \
+                 the entries of maps, as Confluent's client on npm does"
+            ))
+        })
+    }
+
     /// Returns the error of the cluster if a later attempt could show more.
     #[must_use]
     pub fn outage(&self) -> Option<&Error> {
@@ -193,9 +229,28 @@ pub struct RecordDecoder {
     pub hides_bytes: bool,
     /// Whether [`ShownPart::branches`] is filled.
     pub names_branches: bool,
+    /// Whether [`ShownPart::with_times`] is filled.
+    pub shows_times: bool,
+    /// `None` counts the entries of maps, and fills [`ShownPart::other_message`].
+    pub map_entries: Option<MapEntryCounting>,
 }
 
 impl RecordDecoder {
+    /// Decodes each key and value by the schema that it names, and does nothing else.
+    #[must_use]
+    pub fn new(admin: Admin, schemas: Arc<SchemaCache>) -> Self {
+        Self {
+            admin,
+            schemas,
+            key_as: None,
+            value_as: None,
+            hides_bytes: false,
+            names_branches: false,
+            shows_times: false,
+            map_entries: None,
+        }
+    }
+
     /// Converts a record. Waits only for a schema that is not cached.
     pub async fn decode(&self, record: ConsumerRecord) -> ShownRecord {
         let headers = &record.headers;
@@ -206,15 +261,23 @@ impl RecordDecoder {
     }
 
     fn decoded(&self, schema: &CachedSchema, payload: &[u8]) -> Result<ShownPart, SchemaError> {
-        let options =
-            DecodeOptions { hides_bytes: self.hides_bytes, names_branches: self.names_branches };
-        let DecodedValue { json, branches, .. } = schema.parsed.decode_with(payload, options)?;
+        let map_entries = self.map_entries.map(|counting| match counting {
+            MapEntryCounting::Counted => MapEntries::Counted,
+            MapEntryCounting::Skipped => MapEntries::Skipped,
+        });
+        let decode = |shows_times| {
+            let Self { hides_bytes, names_branches, .. } = *self;
+            let options = DecodeOptions { hides_bytes, names_branches, shows_times, map_entries };
+            let DecodedValue { json, branches, message, other_message, .. } =
+                schema.parsed.decode_with(payload, options)?;
+            let is_masked = hides_bytes && json.contains(HIDDEN_BYTES);
+            let plain = ShownPart::new(json.into(), Conversion::Schema(Arc::clone(&schema.origin)));
+            Ok::<_, SchemaError>(ShownPart { is_masked, message, branches, other_message, ..plain })
+        };
+        let with_times = (self.shows_times && schema.parsed.has_times()).then(|| decode(true));
         Ok(ShownPart {
-            is_masked: self.hides_bytes && json.contains(HIDDEN_BYTES),
-            bytes: Some(json.into()),
-            conversion: Conversion::Schema(Arc::clone(&schema.origin)),
-            message: schema.parsed.message_of(payload),
-            branches,
+            with_times: with_times.and_then(Result::ok).map(Box::new),
+            ..decode(false)?
         })
     }
 

@@ -5,12 +5,16 @@
 //! |---|---|
 //! | `views` | what callers get of subjects and versions |
 //! | `parsing` | references, fingerprints, and the bound on work |
-//! | `reads` | lookups |
+//! | `reads` | schemas by their ids, and subjects |
+//! | `offered` | a caller's schema, with the contract that it inherits |
+//! | `lookup` | the version that has a caller's schema |
 //! | `registration` | checks of compatibility, and new versions |
 //! | `changes` | deletions and settings |
 //! | `validation` | topics that demand known schemas |
 
 mod changes;
+mod lookup;
+mod offered;
 mod parsing;
 mod reads;
 mod registration;
@@ -22,7 +26,7 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use waymark_node_state::schemas::{SchemaEntry, SchemaRegistry};
-use waymark_node_state::{CatalogCommand, Feature, InactiveFeature};
+use waymark_node_state::{CatalogCommand, InactiveFeature};
 use waymark_proto::failure::{Failure, FailureCode};
 
 pub use self::changes::SettingsChange;
@@ -70,11 +74,9 @@ impl Schemas {
 
     /// Proposes an entry. Returns `false` if another has come first, so that it needs a new check.
     async fn propose(&self, entry: SchemaEntry, deadline: Instant) -> Result<bool, Failure> {
-        if !self.0.core.is_active(Feature::Schemas) {
-            return Err(failure(
-                FailureCode::Unsupported,
-                InactiveFeature(Feature::Schemas).to_string(),
-            ));
+        let needed = entry.feature();
+        if !self.0.core.is_active(needed) {
+            return Err(failure(FailureCode::Unsupported, InactiveFeature(needed).to_string()));
         }
         let command = self.0.audited(CatalogCommand::Schema(entry));
         let changed = self.0.core.change_catalog(command, FailureCode::InvalidArgument, deadline);

@@ -50,8 +50,8 @@ pub(super) fn parse(
     Schema::parse(schema.schema_type, &schema.text, &Vec::from_iter(each))
 }
 
-/// Hashes a schema's type, its references and its canonical form. Rows store the result, so this
-/// never changes.
+/// Hashes a schema's type, its references, its contract and its canonical form. Rows store the
+/// result, so this never changes.
 pub(super) fn with_fingerprint(definition: SchemaDefinition, canonical: &str) -> StoredSchema {
     let mut hash = Context::new(&SHA256);
     let mut add = |part: &str| {
@@ -66,6 +66,11 @@ pub(super) fn with_fingerprint(definition: SchemaDefinition, canonical: &str) ->
         add(&reference.name);
         add(&reference.subject);
         add(&reference.version.to_string());
+    }
+    // Two parts cannot be taken for the three of a reference.
+    if !definition.contract.is_empty() {
+        add(definition.contract.metadata.as_deref().unwrap_or_default());
+        add(definition.contract.rule_set.as_deref().unwrap_or_default());
     }
     let digest = hash.finish();
     let fingerprint: [u8; 32] = std::array::from_fn(|index| digest.as_ref()[index]);

@@ -1,26 +1,20 @@
-//! Finds a schema among the versions of a subject, checks its compatibility with them, and
-//! registers it.
+//! Checks the compatibility of a schema with the versions of a subject, and registers it.
 
 use std::sync::Arc;
 
 use tokio::time::Instant;
 use waymark_node_state::schemas::{
-    ImportedVersion, NewVersion, Revisions, SchemaChange, SchemaEntry, SchemaRegistry, StoredSchema,
+    ImportedVersion, NewVersion, SchemaChange, SchemaEntry, SchemaRegistry,
 };
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::schemas::RegistryError::{
-    Incompatible, InvalidSchema, NotPermitted, SchemaNotFound, VersionNotFound,
+    Incompatible, InvalidSchema, NotPermitted, VersionNotFound,
 };
 use waymark_proto::schemas::{CompatibilityLevel, RegistryMode, SchemaDefinition};
-use waymark_schemas::{MAX_REFERENCES, MAX_TEXT_BYTES, Schema, SchemaError, Sides};
+use waymark_schemas::{Schema, SchemaError, Sides};
 
-use super::parsing::{Dependencies, dependencies, parse, with_fingerprint};
+use super::offered::{Inheritance, OfferedSchema};
 use super::{Schemas, SubjectVersion, SubjectView};
-
-/// The version in a reference that stands for the newest.
-const LATEST: i32 = -1;
-/// The longest name in a reference, in bytes.
-const LONGEST_NAME: usize = 1_000;
 
 /// A request for a new version.
 #[derive(Debug, Clone)]
@@ -48,52 +42,6 @@ pub enum CheckScope {
     Registration,
 }
 
-/// A caller's schema, and all that the registry had at one moment to judge it by.
-struct OfferedSchema {
-    subject: SubjectView,
-    seen: Revisions,
-    level: CompatibilityLevel,
-    referenced_ids: Vec<i32>,
-    schema: StoredSchema,
-    parsed: Result<Arc<Schema>, Failure>,
-}
-
-impl OfferedSchema {
-    fn parsed(&self) -> Result<Arc<Schema>, Failure> {
-        self.parsed.clone()
-    }
-
-    fn equal_version(&self, with_deleted: bool) -> Option<&SubjectVersion> {
-        let listed = self.subject.listed(with_deleted).unwrap_or_default();
-        listed.into_iter().rfind(|one| one.schema.fingerprint == self.schema.fingerprint)
-    }
-}
-
-/// Gives each reference its number, and returns the ids of all with their dependencies.
-fn resolve(
-    registry: &SchemaRegistry,
-    schema: &mut SchemaDefinition,
-) -> Result<(Vec<i32>, Dependencies), Failure> {
-    let mut ids = Vec::new();
-    for reference in &mut schema.references {
-        let subject = &reference.subject;
-        if reference.version == LATEST {
-            let newest = registry.subject(subject).and_then(|subject| subject.live().next_back());
-            reference.version = newest.map_or(LATEST, |(number, _)| number);
-        }
-        let found = registry.version(subject, reference.version).ok_or_else(|| {
-            let missing = match reference.version {
-                LATEST => format!("subject {subject:?}, which has no version"),
-                number => format!("version {number} of subject {subject:?}"),
-            };
-            InvalidSchema
-                .because(format_args!("the schema refers to {missing}: register that first"))
-        });
-        ids.push(found?.id);
-    }
-    Ok((ids, dependencies(registry, &schema.references)))
-}
-
 /// Also keeps the ids of an import from an owner whose subject was `READWRITE` before. The entry
 /// names the revision of the registry's settings, so an import that begins later makes it stale.
 fn check_change(
@@ -109,16 +57,6 @@ fn check_change(
             "the registry is in the mode IMPORT, and a new schema could take an id that the \
              import needs: wait for its end, or ask an administrator to register the schema",
         ));
-    }
-    Ok(())
-}
-
-fn check_size(schema: &SchemaDefinition) -> Result<(), Failure> {
-    let references = &schema.references;
-    let is_long = references.iter().any(|one| one.name.len().max(one.subject.len()) > LONGEST_NAME);
-    if schema.text.len() > MAX_TEXT_BYTES || references.len() > MAX_REFERENCES || is_long {
-        let why = "a schema has at most 1 MiB, and 100 references with names of 1,000 bytes";
-        return Err(InvalidSchema.because(why));
     }
     Ok(())
 }
@@ -141,72 +79,6 @@ fn compare(
 }
 
 impl Schemas {
-    async fn offered(
-        &self,
-        subject: &str,
-        schema: &SchemaDefinition,
-        deadline: Instant,
-    ) -> Result<OfferedSchema, Failure> {
-        check_size(schema)?;
-        let mut definition = schema.clone();
-        let look = |registry: &SchemaRegistry| {
-            let (view, seen) = (SubjectView::of(registry, subject), registry.revisions(subject));
-            (view, seen, registry.in_effect(subject).0, resolve(registry, &mut definition))
-        };
-        let (subject, seen, level, resolved) = self.read_newest(deadline, look).await?;
-        let (referenced_ids, needed) = resolved?;
-        let work = move || {
-            let parsed = parse(&definition, &needed);
-            // An import keeps a text that only another parser takes.
-            let canonical =
-                parsed.as_ref().map_or_else(|_| definition.text.clone(), Schema::canonical);
-            let invalid = |why| InvalidSchema.because(format_args!("Invalid schema: {why}"));
-            (with_fingerprint(definition, &canonical), parsed.map(Arc::new).map_err(invalid))
-        };
-        let (schema, parsed) = self.compute(deadline, work).await?;
-        Ok(OfferedSchema { subject, seen, level, referenced_ids, schema, parsed })
-    }
-
-    /// Parses a version, and runs `work` on it.
-    async fn with_parsed<T: Send + 'static>(
-        &self,
-        version: &SubjectVersion,
-        deadline: Instant,
-        work: impl FnOnce(Schema) -> Result<T, SchemaError> + Send + 'static,
-    ) -> Result<Result<T, SchemaError>, Failure> {
-        let (needed, schema) = (self.dependencies(&version.schema)?, Arc::clone(&version.schema));
-        self.compute(deadline, move || work(parse(&schema.definition, &needed)?)).await
-    }
-
-    /// Returns the version of a subject that has a schema.
-    pub(crate) async fn look_up(
-        &self,
-        subject: &str,
-        schema: &SchemaDefinition,
-        with_deleted: bool,
-        deadline: Instant,
-    ) -> Result<SubjectVersion, Failure> {
-        let offered = self.offered(subject, schema, deadline).await?;
-        let listed = offered.subject.listed(with_deleted)?;
-        if let Some(equal) = offered.equal_version(false).or(offered.equal_version(with_deleted)) {
-            return Ok(equal.clone());
-        }
-        // A serializer of Avro knows its schema only with all references written out.
-        let parsed = offered.parsed()?;
-        let expand = move || parsed.expanded();
-        let expanded =
-            self.compute(deadline, expand).await?.filter(|_| schema.references.is_empty());
-        let referring =
-            listed.into_iter().rev().filter(|one| !one.schema.definition.references.is_empty());
-        for version in referring.filter(|_| expanded.is_some()) {
-            let own = self.with_parsed(version, deadline, |own| Ok(own.expanded())).await?;
-            if own.is_ok_and(|own| own == expanded) {
-                return Ok(version.clone());
-            }
-        }
-        Err(SchemaNotFound.because(format_args!("Schema not found in subject '{subject}'.")))
-    }
-
     /// Returns why a subject would refuse a schema.
     pub(crate) async fn check(
         &self,
@@ -216,7 +88,7 @@ impl Schemas {
         may_import: bool,
         deadline: Instant,
     ) -> Result<Vec<String>, Failure> {
-        let offered = self.offered(subject, schema, deadline).await?;
+        let offered = self.offered(subject, schema, Inheritance::FromNewest, deadline).await?;
         let has_versions = offered.subject.listed(false).is_ok();
         match scope {
             CheckScope::Version(Some(number)) if !has_versions => {
@@ -293,28 +165,27 @@ impl Schemas {
         deadline: Instant,
     ) -> Result<SubjectVersion, Failure> {
         let (subject, imported) = (&request.subject, request.imported);
-        let has_it = |version: &SubjectVersion, schema: &StoredSchema| {
-            let is_placed = imported.map_or(!version.stored.is_deleted, |wanted| {
+        let inheritance = imported.map_or(Inheritance::FromNewest, |_| Inheritance::None);
+        let is_placed = |version: &&SubjectVersion| {
+            imported.map_or(!version.stored.is_deleted, |wanted| {
                 (version.stored.id, version.stored.is_deleted) == (wanted.id, wanted.is_deleted)
                     && wanted.version.is_none_or(|number| number == version.number)
-            });
-            is_placed && version.schema.fingerprint == schema.fingerprint
+            })
         };
         loop {
-            let offered = self.offered(subject, &request.schema, deadline).await?;
-            let schema = offered.schema.clone();
-            if let Some(version) = offered.subject.versions.iter().rfind(|one| has_it(one, &schema))
-            {
+            let offered = self.offered(subject, &request.schema, inheritance, deadline).await?;
+            let equal = offered.equal_among(offered.subject.versions.iter().filter(is_placed));
+            if let Some(version) = equal {
                 return Ok(version.clone());
             }
-            let entry = self.entry_for(request, offered, author, may_import, deadline).await?;
+            let entry = self.entry_for(request, &offered, author, may_import, deadline).await?;
             match self.propose(entry, deadline).await {
                 Ok(true) => {
                     let view = self.read(|registry| SubjectView::of(registry, subject))?;
                     if let Some(version) =
-                        view.versions.into_iter().rfind(|one| has_it(one, &schema))
+                        offered.equal_among(view.versions.iter().filter(is_placed))
                     {
-                        return Ok(version);
+                        return Ok(version.clone());
                     }
                 }
                 // The next round finds the version, or makes the earlier entry stale.
@@ -328,14 +199,18 @@ impl Schemas {
     async fn entry_for(
         &self,
         request: &NewSchema,
-        offered: OfferedSchema,
+        offered: &OfferedSchema,
         author: &str,
         may_import: bool,
         deadline: Instant,
     ) -> Result<SchemaEntry, Failure> {
         let subject = request.subject.clone();
         let mut new =
-            NewVersion { imported: request.imported, ..self.new_version(&offered, author) };
+            NewVersion { imported: request.imported, ..self.new_version(offered, author) };
+        let in_use = |registry: &SchemaRegistry| registry.schema(request.imported?.id).cloned();
+        if let Some(stored) = self.read(in_use)?.filter(|stored| offered.equals(stored)) {
+            Arc::make_mut(&mut new.schema).fingerprint = stored.fingerprint;
+        }
         if let Some(guid) = request.guid.filter(|_| request.imported.is_some()) {
             Arc::make_mut(&mut new.schema).guid = guid;
         }
@@ -347,7 +222,7 @@ impl Schemas {
             return Err(InvalidSchema.because(why));
         }
         if request.imported.is_none() {
-            let found = self.incompatibilities_by_level(&offered, deadline).await?;
+            let found = self.incompatibilities_by_level(offered, deadline).await?;
             if !found.is_empty() {
                 return Err(Incompatible.because(format_args!(
                     "Schema being registered is incompatible with an earlier schema for subject \

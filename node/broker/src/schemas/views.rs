@@ -6,7 +6,8 @@ use waymark_node_state::schemas::{
     SchemaRegistry, StoredSchema, StoredSubject, StoredVersion, SubjectSettings,
 };
 use waymark_proto::failure::Failure;
-use waymark_proto::schemas::RegistryError::{SubjectNotFound, VersionNotFound};
+use waymark_proto::schemas::RegistryError::{SchemaNotFound, SubjectNotFound, VersionNotFound};
+use waymark_schemas::has_properties;
 
 /// A version, with its schema.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,6 +94,20 @@ impl SubjectView {
         let missing =
             || SubjectNotFound.because(format_args!("Subject '{}' not found.", self.name));
         Some(Vec::from_iter(listed)).filter(|listed| !listed.is_empty()).ok_or_else(missing)
+    }
+
+    /// Returns the newest version whose metadata has all of these properties.
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn with_properties(
+        &self,
+        wanted: &[(&str, &str)],
+        with_deleted: bool,
+    ) -> Result<&SubjectVersion, Failure> {
+        let mut listed = self.listed(with_deleted)?.into_iter();
+        let found = listed.rfind(|one| has_properties(&one.schema.definition.contract, wanted));
+        found.ok_or_else(|| SchemaNotFound.because("Schema not found: none has these properties."))
     }
 
     /// Returns a version by its number, or else the newest.

@@ -72,7 +72,8 @@ fn listed_versions(
         // It may have been registered under another level, or after a version that is deleted.
         let is_compatible = (schemas.parse(stored))
             .is_ok_and(|own| schemas.incompatibilities(subject, number, &own, level).is_empty());
-        let mut schema = stored.clone();
+        let contract = schemas.without_inheritance(subject, number, &stored.contract);
+        let mut schema = stored.clone().with_contract(contract);
         for reference in &mut schema.references {
             if exported.entries.contains_key(&EntryName::Subject(reference.subject.clone())) {
                 let mut numbered = (1..).zip(schemas.of(&reference.subject));

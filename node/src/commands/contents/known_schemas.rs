@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use waymark_client::{CompatibilityLevel, SchemaDefinition, SchemaReference};
+use waymark_client::{CompatibilityLevel, SchemaContract, SchemaDefinition, SchemaReference};
 use waymark_schemas::{MAX_REFERENCES, Referenced, Schema, Sides};
 
 /// The versions that are not deleted, by subject and number.
@@ -81,6 +81,21 @@ impl KnownSchemas {
         let mut references = schema.references.clone();
         references.sort_unstable();
         SchemaDefinition::new(schema.schema_type, text, references)
+            .with_contract(schema.contract.clone().without_empty_parts())
+    }
+
+    /// Returns a contract with `{}` for each part that it would else inherit as version `number`.
+    pub(super) fn without_inheritance(
+        &self,
+        subject: &str,
+        number: i32,
+        contract: &SchemaContract,
+    ) -> SchemaContract {
+        let earlier = self.subjects.get(subject).and_then(|all| all.range(..number).next_back());
+        let earlier = earlier.map(|(_, schema)| schema.contract.clone().without_empty_parts());
+        let SchemaContract { metadata, rule_set, .. } = earlier.unwrap_or_default();
+        let [metadata, rule_set] = [metadata, rule_set].map(|part| part.map(|_| "{}".to_owned()));
+        contract.clone().or(&SchemaContract::new(metadata, rule_set))
     }
 
     /// Returns why a schema could not follow the versions before `number`.

@@ -5,10 +5,11 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use uuid::Uuid;
 use waymark_client::cli::{Exit, Failure, HostCommand};
 use waymark_client::{
     Admin, CompatibilityLevel, ErrorCode, RegistryChange, RegistryError, RegistryMode,
-    SchemaDefinition, SchemaKey,
+    SchemaContract, SchemaDefinition, SchemaKey,
 };
 use waymark_proto::v1 as wire;
 use waymark_schemas::{Referenced, Schema};
@@ -40,10 +41,24 @@ struct SourceVersion {
     schema_type: Option<String>,
     references: Option<Vec<SourceReference>>,
     guid: Option<String>,
-    metadata: Option<BTreeMap<String, Value>>,
-    rule_set: Option<BTreeMap<String, Value>>,
+    metadata: Option<Value>,
+    rule_set: Option<Value>,
     #[serde(skip)]
     is_deleted: bool,
+}
+
+impl SourceVersion {
+    fn guid(&self) -> Option<Uuid> {
+        self.guid.as_deref().and_then(|guid| Uuid::parse_str(guid).ok())
+    }
+}
+
+/// Returns the text of metadata or of rules, unless all of its parts are empty.
+fn contract_part(given: Option<&Value>) -> Option<String> {
+    let is_empty = |part: &Value| [Value::Null, json!({}), json!([])].contains(part);
+    let has_content =
+        |given: &&Value| !given.as_object().is_some_and(|all| all.values().all(is_empty));
+    given.filter(has_content).map(Value::to_string)
 }
 
 #[derive(Debug, Deserialize)]
@@ -57,6 +72,22 @@ struct SourceReference {
 #[serde(rename_all = "camelCase")]
 struct SourceConfig {
     compatibility_level: Option<String>,
+    default_metadata: Option<Value>,
+    override_metadata: Option<Value>,
+    default_rule_set: Option<Value>,
+    override_rule_set: Option<Value>,
+}
+
+impl SourceConfig {
+    fn has_contract(&self) -> bool {
+        let parts = [
+            &self.default_metadata,
+            &self.override_metadata,
+            &self.default_rule_set,
+            &self.override_rule_set,
+        ];
+        parts.into_iter().any(|part| contract_part(part.as_ref()).is_some())
+    }
 }
 
 /// A subject, and the number of a version.
@@ -70,6 +101,8 @@ struct SourceRegistry {
     levels: BTreeMap<String, Option<CompatibilityLevel>>,
     /// The subjects whose own mode is `READONLY`.
     read_only: Vec<String>,
+    /// The subjects whose settings give metadata or rules to each new version.
+    with_contracts: Vec<String>,
 }
 
 impl SourceRegistry {
@@ -80,6 +113,9 @@ impl SourceRegistry {
         for subject in [String::new()].into_iter().chain(subjects.ok_or_else(unknown)?) {
             let config = format!("/config/{}", in_path(&subject));
             let config: Option<SourceConfig> = other.get(config.trim_end_matches('/')).await?;
+            if config.as_ref().is_some_and(SourceConfig::has_contract) {
+                source.with_contracts.push(subject.clone());
+            }
             let level =
                 config.and_then(|config| config.compatibility_level).map(|level| level.parse());
             let level = level
@@ -197,20 +233,17 @@ async fn copy(
     (subject, number): &VersionName,
     version: &SourceVersion,
 ) -> Result<Option<String>, Failure> {
-    let mut contract =
-        [&version.metadata, &version.rule_set].into_iter().flatten().flat_map(BTreeMap::values);
-    if contract.any(|part| ![Value::Null, json!({}), json!([])].contains(part))
-        || subject.starts_with(":.")
-    {
-        return Ok(Some("contexts, metadata and rules are not supported".to_owned()));
+    if subject.starts_with(":.") {
+        return Ok(Some("contexts are not supported".to_owned()));
     }
+    let [metadata, rule_set] =
+        [&version.metadata, &version.rule_set].map(|part| contract_part(part.as_ref()));
     let references = version.references.iter().flatten().map(|one| wire::SchemaReference {
         name: one.name.clone(),
         subject: one.subject.clone(),
         version: one.version,
     });
     let schema_type = version.schema_type.clone().unwrap_or_default();
-    let guid = version.guid.as_deref().and_then(|guid| uuid::Uuid::parse_str(guid).ok());
     let request = wire::RegisterSchemaRequest {
         subject: subject.clone(),
         schema: Some(wire::Schema {
@@ -220,10 +253,10 @@ async fn copy(
         }),
         id: version.id,
         version: *number,
-        guid: guid.map(Vec::from).unwrap_or_default().into(),
+        guid: version.guid().map(Vec::from).unwrap_or_default().into(),
         is_deleted: version.is_deleted,
     };
-    match admin.import_schema(request).await {
+    match admin.import_schema_with(request, SchemaContract::new(metadata, rule_set)).await {
         Err(refusal)
             if refusal.is(ErrorCode::PolicyViolation) || refusal.is(ErrorCode::InvalidArgument) =>
         {
@@ -233,18 +266,33 @@ async fn copy(
     }
 }
 
-/// Returns a sentence for each copied version whose schema only the other registry's parser takes.
-async fn unparsed(admin: &Admin, source: &SourceRegistry) -> Result<Vec<String>, Failure> {
-    let mut found = Vec::new();
+/// What a reading of the copied schemas has found, as sentences.
+#[derive(Debug, Default)]
+struct CopyFindings {
+    /// Only the other registry's parser takes these.
+    unparsed: Vec<String>,
+    other_guids: Vec<String>,
+}
+
+async fn read_copies(admin: &Admin, source: &SourceRegistry) -> Result<CopyFindings, Failure> {
+    let mut found = CopyFindings::default();
     for ((subject, number), version) in &source.versions {
         let copied = match admin.schema(SchemaKey::Id(version.id)).await {
             Err(error) if error.is_registry(RegistryError::SchemaNotFound) => continue,
             copied => copied?,
         };
+        let is_copy = copied.versions.iter().any(|one| one.subject == *subject);
+        if let Some(theirs) = version.guid().filter(|theirs| is_copy && *theirs != copied.guid) {
+            found.other_guids.push(format!(
+                "version {number} of {subject}: its GUID is {} here and {theirs} there, so a record \
+                 that names it in a header cannot be decoded. Delete it permanently, and import again",
+                copied.guid
+            ));
+        }
         let each = copied.dependencies.iter().map(|(name, text)| Referenced { name, text });
         let SchemaDefinition { schema_type, text, .. } = &copied.definition;
         if let Err(why) = Schema::parse(*schema_type, text, &Vec::from_iter(each)) {
-            found.push(format!(
+            found.unparsed.push(format!(
                 "version {number} of {subject} is served as text, but Waymark cannot decode or \
                  compare by it: {why}"
             ));
@@ -308,7 +356,16 @@ async fn import(
     differences.extend(
         each.map(|((subject, number), why)| format!("version {number} of {subject}: {why}")),
     );
-    let unparsed = unparsed(admin, source).await?;
+    let CopyFindings { unparsed, other_guids } = read_copies(admin, source).await?;
+    differences.extend(other_guids);
+    differences.extend(source.with_contracts.iter().map(|subject| {
+        let owner =
+            if subject.is_empty() { "the registry".to_owned() } else { format!("{subject:?}") };
+        format!(
+            "the settings of {owner} give metadata or rules to each new version there, and here a \
+             version inherits only those of the one before it: remove those settings there"
+        )
+    }));
     let finishes = is_importing && given.finish && differences.is_empty();
     if finishes {
         for subject in &source.read_only {

@@ -8,12 +8,16 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::{Request, StatusCode, Uri, header};
 use serde::de::DeserializeOwned;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use waymark_client::cli::{Exit, Failure, HostCommand};
 use waymark_proto::http_client::{HttpConnection, HttpDialer, ProxyError};
 
 /// The largest response, which may be a list of all subjects.
 const MOST_BYTES: usize = 32 << 20;
+/// The pauses after the status 429. Together they outlast a limit that counts by the minute.
+const PAUSES_MS: [u64; 9] = [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000];
+/// Without this header, Confluent Cloud leaves the GUIDs out.
+const ALL_PROPERTIES: &str = "Confluent-Accept-Unknown-Properties";
 
 pub(super) struct OtherRegistry {
     url: Uri,
@@ -66,19 +70,19 @@ impl OtherRegistry {
         &mut self,
         path: &str,
     ) -> Result<Option<T>, Failure> {
-        let (url, patience) = (self.url.clone(), self.patience);
+        let url = self.url.clone();
         let route = self.dialer.proxy().route_to(&url);
         let failed = |exit, why: String| {
             HostCommand::failure(exit, format!("the registry at {url}{route}: GET {path}: {why}"))
         };
-        let attempts = async {
-            match self.exchange(path).await {
-                // The server may have closed a connection that was idle.
-                Err(_) => self.exchange(path).await,
-                answered => answered,
+        let mut answered = self.exchange_in_time(path).await;
+        for pause in PAUSES_MS {
+            if !matches!(answered, Ok((StatusCode::TOO_MANY_REQUESTS, _))) {
+                break;
             }
-        };
-        let answered = timeout(patience, attempts).await.unwrap_or_else(|late| Err(late.into()));
+            sleep(Duration::from_millis(pause)).await;
+            answered = self.exchange_in_time(path).await;
+        }
         let (status, body) = answered.map_err(|why| match ProxyError::within(&why) {
             Some(_) => HostCommand::failure(Exit::Unreachable, why.to_string()),
             None => failed(
@@ -97,8 +101,24 @@ impl OtherRegistry {
                     "{status}. Give --from-profile a file with basic.auth.user.info=USER:PASSWORD"
                 ),
             )),
+            StatusCode::TOO_MANY_REQUESTS => Err(failed(
+                Exit::Refused,
+                format!("{status} for two minutes. Import when its other clients leave more room"),
+            )),
             _ => Err(failed(Exit::Refused, status.to_string())),
         }
+    }
+
+    async fn exchange_in_time(&mut self, path: &str) -> io::Result<(StatusCode, Bytes)> {
+        let patience = self.patience;
+        let attempts = async {
+            match self.exchange(path).await {
+                // The server may have closed a connection that was idle.
+                Err(_) => self.exchange(path).await,
+                answered => answered,
+            }
+        };
+        timeout(patience, attempts).await?
     }
 
     async fn exchange(&mut self, path: &str) -> io::Result<(StatusCode, Bytes)> {
@@ -106,7 +126,8 @@ impl OtherRegistry {
             Some(connection) => connection,
             None => self.dialer.open(&self.url).await?,
         };
-        let mut request = Request::get(format!("{}{path}", self.url.path().trim_end_matches('/')));
+        let mut request = Request::get(format!("{}{path}", self.url.path().trim_end_matches('/')))
+            .header(ALL_PROPERTIES, "true");
         if let Some(authorization) = &self.authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }

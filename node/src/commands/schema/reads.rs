@@ -130,9 +130,12 @@ pub(super) async fn show(given: &ShowArguments, host: &HostCommand) -> Printed {
     let references = definition.references.iter();
     let references = references
         .map(|one| json!({ "name": one.name, "subject": one.subject, "version": one.version }));
+    let part = |text: Option<&str>| text.and_then(|text| serde_json::from_str::<Value>(text).ok());
     let result = json!({
         "id": id, "guid": schema.guid.to_string(), "type": definition.schema_type.name(),
         "schema": definition.text, "references": Value::from_iter(references),
+        "metadata": part(definition.contract.metadata.as_deref()),
+        "rule_set": part(definition.contract.rule_set.as_deref()),
         "versions": Value::from_iter(schema.versions.iter().map(version_json)),
     });
     // What is printed can be registered again, so its layout is not escaped.

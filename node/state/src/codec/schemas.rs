@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use waymark_proto::schemas::{SchemaDefinition, SchemaReference};
+use waymark_proto::schemas::{SchemaContract, SchemaDefinition, SchemaReference};
 use waymark_proto::stored::{self, schema_entry::Change};
 
 use super::DecodeError;
@@ -49,6 +49,8 @@ pub(crate) fn stored_schema(schema: &StoredSchema) -> stored::SchemaRow {
         references: schema.definition.references.iter().map(reference).collect(),
         fingerprint: Bytes::copy_from_slice(&schema.fingerprint),
         guid: Bytes::copy_from_slice(&schema.guid),
+        metadata: schema.definition.contract.metadata.clone(),
+        rule_set: schema.definition.contract.rule_set.clone(),
     }
 }
 
@@ -56,7 +58,8 @@ pub(crate) fn schema(row: stored::SchemaRow) -> Result<Arc<StoredSchema>, Decode
     let each = row.references.into_iter();
     let references = each.map(|one| SchemaReference::new(one.name, one.subject, one.version));
     Ok(Arc::new(StoredSchema {
-        definition: SchemaDefinition::new(named(&row.schema_type)?, row.text, references.collect()),
+        definition: SchemaDefinition::new(named(&row.schema_type)?, row.text, references.collect())
+            .with_contract(SchemaContract::new(row.metadata, row.rule_set)),
         fingerprint: array(&row.fingerprint)?,
         guid: array(&row.guid)?,
     }))

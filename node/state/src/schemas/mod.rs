@@ -89,7 +89,8 @@ pub(crate) enum RegistryRow {
 pub fn schema_bytes(schema: &StoredSchema) -> u64 {
     let references = schema.definition.references.iter();
     let references = references.map(|one| ROW_BYTES + (one.name.len() + one.subject.len()) as u64);
-    ROW_BYTES + schema.definition.text.len() as u64 + references.sum::<u64>()
+    let contract: usize = schema.definition.contract.parts().map(|(_, text)| text.len()).sum();
+    ROW_BYTES + (schema.definition.text.len() + contract) as u64 + references.sum::<u64>()
 }
 
 /// Returns what a version counts for besides its schema.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use proptest::{option, sample};
 use waymark_proto::schemas::{
-    CompatibilityLevel, RegistryMode, SchemaDefinition, SchemaReference, SchemaType,
+    CompatibilityLevel, RegistryMode, SchemaContract, SchemaDefinition, SchemaReference, SchemaType,
 };
 
 use crate::command::CatalogCommand;
@@ -28,8 +28,10 @@ fn version() -> impl Strategy<Value = NewVersion> {
         let referenced_ids = reference.iter().map(|(.., id)| *id).collect();
         let reference =
             reference.map(|(subject, number, _)| SchemaReference::new("r", subject, number));
+        let part = |text: &str| (content == 2).then(|| text.to_owned());
         let definition =
-            SchemaDefinition::new(schema_type, "text", reference.into_iter().collect());
+            SchemaDefinition::new(schema_type, "text", reference.into_iter().collect())
+                .with_contract(SchemaContract::new(part("metadata"), part("rules")));
         let schema = StoredSchema { definition, fingerprint: [content; 32], guid: [content; 16] };
         let (schema, author) = (Arc::new(schema), "User:a".to_owned());
         NewVersion { schema, referenced_ids, author, time_ms: 5, max_bytes: 2_000, imported }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | this file | a cluster with registries, and calls of them |
 //! | `rest` | the REST API: bad input, a lost quorum, restarts |
+//! | `contracts` | metadata and rules, and what Confluent's programs send and answer |
 //! | `guide` | the commands of `docs/schemas.md`, and an import |
 //! | `records` | decoding and encoding records |
 //! | `unions` | a pipe keeps the branches of Avro's unions |
@@ -11,6 +12,7 @@
 //! | `libraries`, `avro_oracle` | the verdicts of other people's programs |
 
 mod avro_oracle;
+mod contracts;
 mod guide;
 mod libraries;
 mod records;

@@ -242,6 +242,8 @@ fn of_schemas() -> GrpcRows {
         row!("write topic", "SchemaService/RegisterSchema", RegisterSchemaRequest, subject: subject(), schema: schema()),
         row!("alter cluster, write topic", "SchemaService/RegisterSchema", RegisterSchemaRequest, subject: subject(), schema: schema(), id: 1),
         row!("describe topic", "SchemaService/GetSchema", GetSchemaRequest, id: 1),
+        row!("describe topic", "SchemaContractService/GetSchemaContract", GetSchemaContractRequest, schema: Some(wire!(GetSchemaRequest, id: 1))),
+        row!("write topic", "SchemaContractService/RegisterSchemaContract", RegisterSchemaContractRequest, registration: Some(wire!(RegisterSchemaRequest, subject: subject(), schema: schema()))),
         row!("describe topic", "SchemaService/ListSubjects", ListSubjectsRequest).showing(TOPIC),
         row!("describe topic", "SchemaService/DescribeSubject", DescribeSubjectRequest, subject: subject()),
         row!("describe topic", "SchemaService/CheckSchema", CheckSchemaRequest, subject: subject(), schema: schema()),

@@ -4,7 +4,12 @@ use super::{assert_fails, json, record, schema};
 use crate::model::SchemaResult;
 use crate::{Branches, DecodeOptions, EncodedValue, Schema, SchemaType};
 
-const NAMING: DecodeOptions = DecodeOptions { hides_bytes: false, names_branches: true };
+const NAMING: DecodeOptions = DecodeOptions {
+    hides_bytes: false,
+    names_branches: true,
+    shows_times: false,
+    map_entries: None,
+};
 
 fn events(names: [&str; 2]) -> String {
     format!("['null',{}]", names.map(|name| record(name, &["cents 'int'"])).join(","))

@@ -277,6 +277,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("id-reused-after-delete", "G11", Profile::Schemas, Says("an id has two schemas"), 1),
     mutant("stale-check-commits", "G11", Profile::Schemas, Says("breaks its level"), 1),
     mutant("import-overwrites", "G11", Profile::Schemas, Says("has taken an id in use"), 1),
+    mutant("new-version-drops-the-rules", "G11", Profile::RareFields, Says("lost its contract"), 1),
     mutant("miss-without-barrier", "G11", Profile::Schemas, Says("schema is not found"), 11),
     mutant(
         "unknown-id-final-at-once",
@@ -337,7 +338,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("erase-skips-sweep", "G9", Profile::BucketCompaction, Says("an erased value is"), 1),
     mutant("retry-uses-new-partition-count", "G3", Profile::AppCases, Says("no duplicate"), 1),
     mutant("highest-ack-is-committed", "G4", Profile::AppCases, Says("record is missed"), 1),
-    mutant("replica-read-ends-the-backlog", "G4", Profile::AppCases, Says("has a gap"), 1),
+    mutant("replica-read-ends-the-backlog", "G4", Profile::AppCases, Says("backlog has a gap"), 1),
     mutant("shared-poll-ends-with-its-reader", "G4", Profile::AppCases, Says("sleeps on"), 1),
     mutant("atomic-stream-commits", "G10", Profile::AppCases, Says("has committed"), 1),
     mutant("fingerprint-has-the-clock", "G10", Profile::AppCases, Says("another outcome"), 1),

@@ -56,6 +56,8 @@ const HARMLESS: &[&str] = &[
     "MirrorService/ConfirmVerified",
     "MirrorService/DescribeMirroredOffsets",
     "MirrorService/ImportOffsets",
+    "SchemaContractService/GetSchemaContract",
+    "SchemaContractService/RegisterSchemaContract",
     "SchemaService/GetSchema",
     "SchemaService/ListSubjects",
     "SchemaService/DescribeSubject",

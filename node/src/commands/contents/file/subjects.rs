@@ -4,9 +4,10 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use waymark_client::{
-    CompatibilityLevel, RegistryMode, SchemaDefinition, SchemaReference, SchemaType,
+    CompatibilityLevel, RegistryMode, SchemaContract, SchemaDefinition, SchemaReference, SchemaType,
 };
 use waymark_node::state::schemas::{SchemaChange, SchemaRegistry, SubjectSettings};
+use waymark_schemas::canonical_contract;
 
 use super::super::known_schemas::KnownSchemas;
 use super::super::model::{COMPATIBILITY, EntryName, EntryValues, ListedVersion, MODE};
@@ -44,12 +45,19 @@ fn reference(table: &TomlField<'_>) -> FieldResult<SchemaReference> {
     Ok(SchemaReference::new(name, subject, table.required("version")?.count()?))
 }
 
+fn contract(table: &TomlField<'_>) -> FieldResult<SchemaContract> {
+    let part = |key| table.get(key).map(|field| field.text().map(str::to_owned)).transpose();
+    let given = SchemaContract::new(part("metadata")?, part("rule-set")?);
+    canonical_contract(&given).map_err(|why| table.wrong(why))
+}
+
 fn version(table: &TomlField<'_>) -> FieldResult<ListedVersion> {
-    table.only_keys(&["type", "references", "unchecked", "schema"])?;
+    table.only_keys(&["type", "references", "metadata", "rule-set", "unchecked", "schema"])?;
     let schema_type: SchemaType = named(&table.required("type")?)?;
     let references =
         items_of(table, "references")?.iter().map(reference).collect::<FieldResult<_>>()?;
     let schema = SchemaDefinition::new(schema_type, table.required("schema")?.text()?, references);
+    let schema = schema.with_contract(contract(table)?);
     Ok(ListedVersion { schema, is_unchecked: table.flag("unchecked")? })
 }
 

@@ -110,6 +110,12 @@ fn version(subject: &str, ListedVersion { schema, is_unchecked }: &ListedVersion
         ));
         lines.push("]".to_owned());
     }
+    let contract = &schema.contract;
+    for (name, part) in [("metadata", &contract.metadata), ("rule-set", &contract.rule_set)] {
+        let Some(json) = part else { continue };
+        lines
+            .push(format!("{name} = {}", multi_line(indented_json(json).as_ref().unwrap_or(json))));
+    }
     lines.extend(is_unchecked.then(|| "unchecked = true".to_owned()));
     let indented = indented_json(&schema.text);
     lines.push(format!("schema = {}", multi_line(indented.as_ref().unwrap_or(&schema.text))));

@@ -168,6 +168,12 @@ impl<'a> Planner<'a> {
         if mode != RegistryMode::ReadWrite {
             return Err(format!("the subject is in the mode {mode}: end that first"));
         }
+        let contract = &listed.schema.contract;
+        if schemas.without_inheritance(subject, number, contract) != *contract {
+            return Err("it lacks the metadata or the rule-set of the version before it: repeat \
+                that, or end it with \"{}\""
+                .to_owned());
+        }
         let has_level = self.wanted.value(&name, COMPATIBILITY).is_some()
             || self.wanted.entries.contains_key(&EntryName::Registry);
         let level = match has_level {

@@ -113,7 +113,7 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     transactions::write_and_abort(caller, &topic).await?;
     topics::compact(caller, &topic).await?;
     mirror::import_and_promote(caller, name).await?;
-    schemas::import_and_remove(caller, name).await?;
+    schemas::import_and_inherit(caller, name).await?;
     backup::read_shard(caller).await?;
     nodes::plan(caller).await?;
     metrics::history(caller).await?;

@@ -1,11 +1,17 @@
-//! The step of a round that imports a schema with a reference, reads it and removes it.
+//! The step of a round that imports a schema with a reference, reads it and removes it, and the
+//! step in which a version inherits a contract.
 
 use waymark_proto::v1;
 
 use super::caller::{Checked, FieldCaller, same};
 
+pub(super) async fn import_and_inherit(caller: &mut FieldCaller, name: &str) -> Checked {
+    import_and_remove(caller, name).await?;
+    inherit_a_contract(caller, name).await
+}
+
 /// Checks that an import keeps its id, its version, its GUID and its deletion.
-pub(super) async fn import_and_remove(caller: &mut FieldCaller, name: &str) -> Checked {
+async fn import_and_remove(caller: &mut FieldCaller, name: &str) -> Checked {
     let (used, user) = (format!("{name}-used"), format!("{name}-user"));
     let plain = v1!(Schema {
         schema_type: "AVRO",
@@ -43,4 +49,28 @@ pub(super) async fn import_and_remove(caller: &mut FieldCaller, name: &str) -> C
         &0,
         "a removed version is listed",
     )
+}
+
+/// Checks that a version which brings no contract keeps that of the version before it.
+async fn inherit_a_contract(caller: &mut FieldCaller, name: &str) -> Checked {
+    let subject = format!("{name}-ruled");
+    let registration = |schema_type: &str| {
+        let schema = v1!(Schema { text: format!(r#"{{"type":"{schema_type}"}}"#) });
+        v1!(RegisterSchemaRequest { subject: &*subject, schema: schema })
+    };
+    let rule =
+        r#"{"disabled":false,"kind":"TRANSFORM","mode":"WRITE","name":"e","type":"ENCRYPT"}"#;
+    let contract = v1! { SchemaContract {
+        metadata: r#"{"properties":{"owner":"a"}}"#.to_owned(),
+        rule_set: format!(r#"{{"domainRules":[{rule}]}}"#),
+    } };
+    let first = v1! { RegisterSchemaContractRequest {
+        registration: registration("int"), contract: contract.clone(),
+    } };
+    caller.send(&first).await?;
+    let second: v1::RegisterSchemaResponse = caller.ask(&registration("long")).await?;
+    let wanted = v1!(GetSchemaRequest { id: second.version.unwrap_or_default().id });
+    let found: v1::GetSchemaContractResponse =
+        caller.ask(&v1!(GetSchemaContractRequest { schema: wanted })).await?;
+    same(&found.contract, &Some(contract), "a new version has lost its contract")
 }
