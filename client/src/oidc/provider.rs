@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use ring::digest::{SHA256, digest};
+use ring::rand::{SecureRandom as _, SystemRandom};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 use waymark_proto::environment::{Clock as _, SystemClock};
@@ -23,6 +25,15 @@ const SECRET_FIELDS: [&str; 6] =
 
 type FormFields = Vec<(String, String)>;
 
+/// Where a client with a secret names itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ClientNaming {
+    /// In the header or in the form, as the provider's discovery says.
+    AsDiscovered,
+    /// Also in the form. Dex looks only there when a device flow begins.
+    InTheForm,
+}
+
 /// A provider whose endpoints are known.
 #[derive(Debug)]
 pub struct OidcProvider {
@@ -41,6 +52,10 @@ fn encoded(form: &FormFields) -> String {
 fn bounded(value: &Value, otherwise: i64) -> Duration {
     let bounded = seconds(value).unwrap_or(otherwise).clamp(1, LONGEST_DEVICE_SECONDS);
     Duration::from_secs(bounded.unsigned_abs())
+}
+
+fn is_refusal(outcome: &Result<impl Sized, OidcError>, codes: &[&str]) -> bool {
+    matches!(outcome, Err(OidcError::Refused { code, .. }) if codes.contains(&code.as_str()))
 }
 
 impl OidcProvider {
@@ -90,26 +105,42 @@ impl OidcProvider {
         Ok(format!("{endpoint}{separator}{}", encoded(&query)))
     }
 
-    /// Returns whether the provider wants a secret in the form. The standard's default is Basic.
-    fn wants_secret_in_form(&self) -> bool {
-        let methods = self.document["token_endpoint_auth_methods_supported"].as_array();
-        let has = |method: &str| methods.is_some_and(|all| all.iter().any(|one| one == method));
-        has("client_secret_post") && !has("client_secret_basic")
+    fn lists(&self, list: &str, item: &str) -> bool {
+        self.document[list].as_array().is_some_and(|all| all.iter().any(|one| one == item))
     }
 
-    async fn post(&self, endpoint: &str, mut form: FormFields) -> Result<Value, OidcError> {
+    /// Returns whether the secret goes into the form. The standard's default is Basic.
+    fn puts_secret_in_form(&self, naming: ClientNaming) -> bool {
+        let takes = |method| self.lists("token_endpoint_auth_methods_supported", method);
+        takes("client_secret_post")
+            && (naming == ClientNaming::InTheForm || !takes("client_secret_basic"))
+    }
+
+    async fn post(&self, endpoint: &str, form: FormFields) -> Result<Value, OidcError> {
+        self.post_as(endpoint, form, ClientNaming::AsDiscovered).await
+    }
+
+    async fn post_as(
+        &self,
+        endpoint: &str,
+        mut form: FormFields,
+        naming: ClientNaming,
+    ) -> Result<Value, OidcError> {
         let (url, id) = (self.endpoint(endpoint)?, self.settings.client_id.as_str());
         let secret = self.settings.secret().await?;
         let secret = secret.as_ref().map(|secret| secret.expose());
         let mut authorization = None;
         match secret {
-            Some(secret) if self.wants_secret_in_form() => {
+            Some(secret) if self.puts_secret_in_form(naming) => {
                 form.extend(fields(&[("client_id", id), ("client_secret", secret)]));
             }
             // Some providers refuse a client that names itself in the form too.
             Some(secret) => {
                 let pair = encoded(&fields(&[(id, secret)])).replacen('=', ":", 1);
                 authorization = Some(format!("Basic {}", STANDARD.encode(pair)).into());
+                if naming == ClientNaming::InTheForm {
+                    form.extend(fields(&[("client_id", id)]));
+                }
             }
             None => form.extend(fields(&[("client_id", id)])),
         }
@@ -155,7 +186,13 @@ impl OidcProvider {
                    grant and the scope offline_access for the client";
         let token = old.refresh_token.as_deref().ok_or_else(|| OidcError::Unusable(why.into()))?;
         let grant = [("grant_type", "refresh_token"), ("refresh_token", token)];
-        let (mut new, _) = self.redeem(&grant).await?;
+        // Entra ID chooses the audience by the scope. Others refuse one that they did not grant.
+        let scope = self.settings.login_scope();
+        let mut renewed = self.redeem(&[&grant[..], &[("scope", &*scope)]].concat()).await;
+        if is_refusal(&renewed, &["invalid_scope", "invalid_request"]) {
+            renewed = self.redeem(&grant).await;
+        }
+        let (mut new, _) = renewed?;
         new.refresh_token.get_or_insert_with(|| token.to_owned());
         Ok(new)
     }
@@ -170,13 +207,40 @@ impl OidcProvider {
         self.post("revocation_endpoint", form).await.map(drop)
     }
 
+    /// Returns a verifier for PKCE, if the provider takes one. Keycloak may demand it of a device.
+    fn code_verifier(&self) -> Result<Option<String>, OidcError> {
+        let mut random = [0; 32];
+        let failed = |_| OidcError::Unusable("the system gives no random numbers".to_owned());
+        SystemRandom::new().fill(&mut random).map_err(failed)?;
+        let is_taken = self.lists("code_challenge_methods_supported", "S256");
+        Ok(is_taken.then(|| URL_SAFE_NO_PAD.encode(random)))
+    }
+
+    async fn begin_device_login(&self, verifier: Option<&str>) -> Result<Value, OidcError> {
+        const ENDPOINT: &str = "device_authorization_endpoint";
+        let mut form = self.settings.login_parameters();
+        if let Some(verifier) = verifier {
+            let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes()));
+            form.extend(fields(&[
+                ("code_challenge", &challenge),
+                ("code_challenge_method", "S256"),
+            ]));
+        }
+        let begun = self.post_as(ENDPOINT, form.clone(), ClientNaming::InTheForm).await;
+        let is_refused = is_refusal(&begun, &["invalid_client", "invalid_request"]);
+        if is_refused && self.settings.secret().await?.is_some() {
+            return self.post(ENDPOINT, form).await;
+        }
+        begun
+    }
+
     /// Runs the device flow of RFC 8628. `show` gets the URL and the code for the user.
     ///
     /// # Errors
     /// As [`Self::redeem`], and if the user refuses or takes too long.
     pub async fn device_login(&self, show: impl Fn(&str, &str)) -> Result<OidcTokens, OidcError> {
-        let begun =
-            self.post("device_authorization_endpoint", self.settings.login_parameters()).await?;
+        let verifier = self.code_verifier()?;
+        let begun = self.begin_device_login(verifier.as_deref()).await?;
         let url = ["verification_uri_complete", "verification_uri", "verification_url"]
             .into_iter()
             .find_map(|name| begun[name].as_str())
@@ -190,7 +254,8 @@ impl OidcProvider {
         show(url, &quoted(user_code));
         let deadline = Instant::now() + bounded(&begun["expires_in"], LONGEST_DEVICE_SECONDS);
         let mut pause = bounded(&begun["interval"], POLL_SECONDS);
-        let grant = [("grant_type", DEVICE_GRANT), ("device_code", device_code)];
+        let mut grant = vec![("grant_type", DEVICE_GRANT), ("device_code", device_code)];
+        grant.extend(verifier.as_deref().map(|verifier| ("code_verifier", verifier)));
         loop {
             sleep(pause).await;
             let error = match self.redeem(&grant).await {

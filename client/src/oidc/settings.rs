@@ -106,11 +106,14 @@ impl OidcSettings {
 
     /// Returns the scope and the further parameters, with which both flows begin.
     pub(super) fn login_parameters(&self) -> Vec<(String, String)> {
-        let scope = match self.scope.trim() {
+        [vec![("scope".to_owned(), self.login_scope())], self.further_parameters()].concat()
+    }
+
+    pub(super) fn login_scope(&self) -> String {
+        match self.scope.trim() {
             "" => DEFAULT_SCOPE.to_owned(),
             scope if scope.split(' ').any(|word| word == "openid") => scope.to_owned(),
             scope => format!("openid {scope}"),
-        };
-        [vec![("scope".to_owned(), scope)], self.further_parameters()].concat()
+        }
     }
 }

@@ -1,5 +1,7 @@
 //! A provider that misbehaves, on loopback. The console's browser tests use a real one.
 
+mod providers;
+
 use std::sync::Arc;
 use std::time::Duration;
 
