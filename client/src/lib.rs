@@ -97,6 +97,7 @@ pub use admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
     PoolLayout, ShardLayout, ShardLoss,
 };
+pub use admin::{ClusterRole, PairStatus};
 pub use admin::{
     CopyAction, DeadLetter, DeliveryStatus, DeliveryStatuses, FailedJob, FailedJobSelection,
     FailedJobs, GroupSettings, GroupType, JobOutcomes, LetterCause, MissingOriginal, OutcomeRates,
@@ -104,7 +105,7 @@ pub use admin::{
 };
 pub use admin::{DefaultsChanged, TopicLoss};
 pub use admin::{Grant, Role};
-pub use admin::{MirrorCalls, PartialFailure, ShardReader};
+pub use admin::{MirrorCalls, PartialFailure, ShardReader, StandbyCalls};
 pub use admin::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
 pub use admin::{
     RegisteredSchema, RegistryChange, RegistrySettings, SchemaVersion, SubjectDescription,

@@ -88,6 +88,8 @@ call_answers! {
     DescribeSharePartitionsResponse GroupConfigsResponse DescribeTiersResponse CheckBucketResponse
     VerifyBundlesResponse RepairBundleResponse
     DescribeTopicDefaultsResponse AlterTopicDefaultsResponse
+    DescribePairResponse ChangePairResponse ExportCatalogResponse ImportCatalogResponse
+    ReportMirrorResponse DeleteCopiedOffsetsResponse
     ListLimitsResponse ClaimBucketResponse DescribeAuditResponse ListAllowancesResponse
 }
 

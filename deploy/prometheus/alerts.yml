@@ -420,3 +420,39 @@ groups:
         annotations:
           summary: "the mirror of {{ $labels.topic }} has stopped, or has missed records"
           description: "`waymark mirror status` names the cause and the cure."
+
+      - alert: WaymarkMirrorOffsetsStall
+        expr: max by (mirror) (waymark_mirror_offsets_age_seconds) > 120
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "the offsets of mirror {{ $labels.mirror }} are {{ $value | humanizeDuration }} old"
+          description: "A failover would repeat that much work, and the disks fill. `waymark mirror status` names the cause."
+
+      - alert: WaymarkMirrorReportsProblems
+        expr: max by (mirror) (waymark_mirror_reported_problems) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "mirror {{ $labels.mirror }} does not copy everything"
+          description: "`waymark mirror status` names each topic and group, with the cure."
+
+      - alert: WaymarkClusterFenced
+        expr: max by (job) (waymark_standby_term{role="fenced"}) > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "the cluster is fenced, so its pair has no standby"
+          description: "Finish or cancel `waymark standby switch`. After a failover, run `waymark standby rejoin`."
+
+      - alert: WaymarkStandbyErasurePending
+        expr: max by (job) (waymark_standby_pending_erasures) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the standby may still have a value that the main cluster has erased"
+          description: "`waymark standby check` names the topic and the cause."

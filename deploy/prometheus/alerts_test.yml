@@ -430,6 +430,26 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkMirrorNeedsAnOperator"}', value: 2 }]
 
+  - name: a standby's offsets stall, and later its former main cluster stays fenced
+    interval: 1m
+    input_series:
+      - { series: 'waymark_mirror_offsets_age_seconds{instance="a", mirror="standby"}', values: '5x10 65+60x40' }
+      - { series: 'waymark_mirror_reported_problems{instance="a", mirror="standby"}', values: '0x10 1x40' }
+      - { series: 'waymark_standby_pending_erasures{instance="a"}', values: '0x10 1x40' }
+      - { series: 'waymark_standby_term{instance="b", role="fenced"}', values: '_x20 1x30' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 11m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples: [{ labels: '{alertname="WaymarkMirrorOffsetsStall"}', value: 1 }]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 45m
+        exp_samples:
+          - { labels: '{alertname="WaymarkMirrorOffsetsStall"}', value: 1 }
+          - { labels: '{alertname="WaymarkMirrorReportsProblems"}', value: 1 }
+          - { labels: '{alertname="WaymarkClusterFenced"}', value: 1 }
+          - { labels: '{alertname="WaymarkStandbyErasurePending"}', value: 1 }
+
   - name: the bucket fails for a moment, later for good, and then another node loses the claim
     interval: 1m
     input_series:

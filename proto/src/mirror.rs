@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::suggested_command::SuggestedCommand;
-pub use crate::v1::MirrorProblemKind;
+pub use crate::v1::{CatalogRowKind, MirrorFindingKind, MirrorProblemKind};
 
 /// The topic settings that a mirror copies, and that nobody else may change in a mirror topic. The
 /// list never changes, because stored entries were judged by it.
@@ -33,6 +33,14 @@ pub const READ_ONLY_KEY: &str = "read.only";
 pub const ORIGIN_KEY: &str = "mirror.origin";
 /// The time between two imports into an idle partition.
 pub const IDLE_IMPORT_INTERVAL: Duration = Duration::from_secs(30);
+/// Offsets that wait for cuts have stalled once they are older than this, ms.
+pub const STALLED_OFFSETS_MS: i64 = 120_000;
+/// The schema ids that each cluster of a pair may give.
+pub const ID_RANGE: i32 = 10_000_000;
+/// The most findings of a mirror's report.
+pub const MOST_FINDINGS: usize = 40;
+/// The longest text of a finding, in bytes.
+pub const LONGEST_FINDING: usize = 1_000;
 
 /// Returns the value of [`ORIGIN_KEY`].
 #[must_use]

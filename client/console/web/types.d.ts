@@ -163,4 +163,8 @@ interface MirrorRow {
   missed_records: number; warnings: string[];
 }
 interface MirrorGroup { group: string; state: string }
-interface MirrorStatus extends Page<MirrorRow> { groups: MirrorGroup[]; group_count: number; silent_nodes: number[] }
+interface PairStatus { role: string; term: number; peer: string; pending_erasures: string[] }
+interface MirrorStatus extends Page<MirrorRow> {
+  groups: MirrorGroup[]; group_count: number; silent_nodes: number[];
+  pair: Maybe<PairStatus>; offsets_age_ms: Maybe<number>; problems: string[]; notes: string[];
+}

@@ -14,7 +14,8 @@ use wire::change_mirror_request::Change;
 use crate::context::{Mirror, id_of, name_of, partition_of, patiently};
 use crate::continuity::Continuity;
 use crate::error::{MirrorError, Result};
-use crate::offsets::{GROUPS_AT_ONCE, MOST_OFFSETS};
+use crate::group_survey::GROUPS_AT_ONCE;
+use crate::offsets::MOST_OFFSETS;
 use crate::source::SourceTopic;
 
 fn refused(topic: &str, why: impl std::fmt::Display) -> MirrorError {

@@ -4,13 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
-use waymark_client::{Admin, Client, MirrorCalls};
+use waymark_client::{Admin, Client, MirrorCalls, StandbyCalls};
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;
 
+use crate::catalog_copy::CatalogCopy;
 use crate::error::{MirrorError, Result};
+use crate::findings::Findings;
 use crate::options::MirrorOptions;
 use crate::source::{SourceCluster, SourceOptions};
 
@@ -30,6 +34,14 @@ pub struct Mirror {
     pub(crate) admin: Admin,
     pub(crate) calls: MirrorCalls,
     pub(crate) options: MirrorOptions,
+    pub(crate) standby: StandbyCalls,
+    /// Present in a pair.
+    pub(crate) catalog: Option<CatalogCopy>,
+    /// The log starts of the last cut, by the topic's id here and the partition.
+    pub(crate) cut_starts: Mutex<BTreeMap<(Bytes, i32), i64>>,
+    pub(crate) findings: Findings,
+    /// Ends the pause between two searches for topics.
+    pub(crate) topics_due: Notify,
     warned: Mutex<BTreeMap<String, Instant>>,
 }
 
@@ -51,7 +63,7 @@ pub(crate) fn name_of(topic: &wire::MirrorTopic) -> &str {
     topic.topic.as_ref().map_or("", |named| &named.name)
 }
 
-pub(crate) fn id_of(topic: &wire::MirrorTopic) -> bytes::Bytes {
+pub(crate) fn id_of(topic: &wire::MirrorTopic) -> Bytes {
     topic.topic.as_ref().map(|named| named.topic_id.clone()).unwrap_or_default()
 }
 
@@ -85,6 +97,16 @@ impl Mirror {
         client: Client,
         options: MirrorOptions,
     ) -> Result<Arc<Self>> {
+        Self::connect_copying(source, client, options, None).await
+    }
+
+    /// Like [`Self::connect`], for a mirror that may also copy the catalog.
+    pub(crate) async fn connect_copying(
+        source: SourceOptions,
+        client: Client,
+        options: MirrorOptions,
+        catalog: Option<CatalogCopy>,
+    ) -> Result<Arc<Self>> {
         options.check()?;
         let source = SourceCluster::new(source, options.intervals.call);
         let metadata = patiently(options.patience, || source.metadata(Some(&[]))).await?;
@@ -93,6 +115,11 @@ impl Mirror {
             source,
             source_cluster: metadata.cluster_id,
             calls: admin.mirror_calls(),
+            standby: admin.standby_calls(),
+            catalog,
+            cut_starts: Mutex::default(),
+            findings: Findings::default(),
+            topics_due: Notify::new(),
             admin,
             client,
             options,
@@ -138,6 +165,20 @@ impl Mirror {
         let mut topics = self.calls.describe(&[]).await?;
         topics.retain(|topic| self.fills(topic));
         Ok(topics)
+    }
+
+    /// Returns the term of the pair, or 0 outside of one.
+    pub(crate) fn term(&self) -> i64 {
+        self.catalog.as_ref().map_or(0, |catalog| catalog.term)
+    }
+
+    /// Returns the highest log start that a partition may get now. A program may have deleted
+    /// input whose output is not copied yet.
+    pub(crate) fn highest_start(&self, topic: &wire::MirrorTopic, partition: i32) -> i64 {
+        if !self.options.consistent_offsets {
+            return i64::MAX;
+        }
+        self.cut_starts.lock().get(&(id_of(topic), partition)).copied().unwrap_or(0)
     }
 
     /// Returns the identity of one of the source's topics, for the destination's catalog.

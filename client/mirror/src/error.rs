@@ -41,6 +41,20 @@ pub enum MirrorError {
     /// The destination has refused a call, or does not answer.
     #[error("the destination: {0}")]
     Destination(#[from] waymark_client::Error),
+    /// A cluster of a pair has refused a call, or does not answer.
+    #[error(transparent)]
+    Cluster(waymark_client::Error),
+    /// A step has failed at the cluster of this name.
+    #[error("cluster {cluster}: {cause}")]
+    At {
+        /// The name that the pair's file gives it.
+        cluster: String,
+        /// The error.
+        cause: Box<Self>,
+    },
+    /// A cluster of a pair does not answer in time.
+    #[error("no node has answered: check that it runs, and its address in the pair's file")]
+    Silent,
     /// A step has failed after others have changed something.
     #[error("{done}, and then failed: {cause}")]
     Partial {
@@ -87,12 +101,12 @@ impl MirrorError {
     #[must_use]
     pub fn may_pass(&self) -> bool {
         match self {
-            Self::Unreachable { .. } | Self::NotYet(_) => true,
+            Self::Unreachable { .. } | Self::NotYet(_) | Self::Silent => true,
             Self::Source { code, .. } => code.is_retriable(),
-            Self::Destination(error) => {
+            Self::Destination(error) | Self::Cluster(error) => {
                 matches!(error.class(), ErrorClass::Retryable | ErrorClass::Ambiguous)
             }
-            Self::Partial { cause, .. } => cause.may_pass(),
+            Self::Partial { cause, .. } | Self::At { cause, .. } => cause.may_pass(),
             Self::Unusable(_) | Self::Refused(_) => false,
         }
     }

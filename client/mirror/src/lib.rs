@@ -10,26 +10,42 @@
 //! | `continuity` | whether the source still has what was copied |
 //! | `topics`, `topic_settings` | which topics are copied, with which settings |
 //! | `copier` | fetching and importing the records of all partitions |
-//! | `offsets` | copying committed offsets |
+//! | `group_survey`, `offsets` | the groups of both sides; copying their offsets |
+//! | `cuts`, `offset_rounds` | the points up to which offsets may rise; when they are copied |
+//! | `findings`, `reporting` | what is not copied, and telling the destination so |
+//! | `catalog_snapshot`, `catalog_copy` | a pair's rights, schemas and settings; copying them |
+//! | `erasures` | following the main cluster's erasures |
 //! | `running` | all of that at once, for `mirror run` |
 //! | `verify`, `verify_range`, `reader` | comparing both sides as a consumer sees them |
 //! | `promotion`, `promotion_calls`, `adoption`, `skipping` | the operator's changes of a topic |
 //! | `lasting_obstacles` | why a promotion would wait for ever |
 //! | `acls` | copying ACLs without widening access |
+//! | `drill` | what a failover would lose |
+//! | `pair` | two clusters that change roles |
 
 mod acls;
 mod adoption;
 mod batches;
+mod catalog_copy;
+mod catalog_snapshot;
 mod context;
 mod continuity;
 mod copier;
+mod cuts;
+mod drill;
+mod erasures;
 mod error;
+mod findings;
+mod group_survey;
 mod lasting_obstacles;
+mod offset_rounds;
 mod offsets;
 mod options;
+mod pair;
 mod promotion;
 mod promotion_calls;
 mod reader;
+mod reporting;
 mod running;
 mod skipping;
 mod source;
@@ -40,8 +56,12 @@ mod verify_range;
 
 pub use acls::AclPlan;
 pub use context::Mirror;
+pub use drill::{Drill, RepeatedWork, UncopiedRecords};
 pub use error::{MirrorError, Result};
 pub use options::{Intervals, MirrorOptions, Selection};
+pub use pair::{
+    ClusterPair, FailedOver, PairedCluster, Rejoined, SaveFolder, SavedTopic, SwitchPlan,
+};
 pub use promotion::{Promotion, force_promotion, mirror_topics};
 pub use running::DryRun;
 pub use skipping::skip;

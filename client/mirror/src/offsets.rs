@@ -1,7 +1,5 @@
-//! Copies the committed offsets of groups. An offset never exceeds the mirrored log, so a group
-//! that moves skips nothing, and the destination refuses one that would replace local progress.
-
-use std::collections::BTreeMap;
+//! Imports the offsets of groups. An offset never exceeds the mirrored log, so a group that moves
+//! skips nothing. Outside of a pair, the destination refuses one that would replace local progress.
 
 use futures::{StreamExt as _, stream};
 use waymark_client::ErrorCode;
@@ -10,92 +8,36 @@ use waymark_proto::mirror::MirrorProblemKind;
 use waymark_proto::v1 as wire;
 
 use crate::context::{Mirror, id_of, name_of, partition_of, source_id_of};
-use crate::error::Result;
-use crate::source::{SourceGroup, SourceOffset};
+use crate::cuts::Cut;
+use crate::error::{MirrorError, Result};
+use crate::group_survey::{ComparedGroup, GROUPS_AT_ONCE, TopicsByName, by_name};
+use crate::source::SourceOffset;
 
-/// The groups that are read or imported at a time.
-pub(crate) const GROUPS_AT_ONCE: usize = 8;
 /// The most offsets of one import.
 pub(crate) const MOST_OFFSETS: usize = 5_000;
 
-/// A group's offsets on both sides.
-#[derive(Debug)]
-pub(crate) struct ComparedGroup {
-    pub(crate) group: SourceGroup,
-    has_members_here: bool,
-    /// Each offset of the source in the compared topics, with the one that is stored here.
-    pub(crate) offsets: Vec<(SourceOffset, Option<wire::MirroredOffset>)>,
+/// What decides the import of an offset, besides the offsets themselves.
+#[derive(Debug, Clone, Copy, Default)]
+struct ImportRules {
+    source_has_members: bool,
+    is_share: bool,
+    /// Imported offsets replace local ones.
+    is_paired: bool,
+    /// No offset rises beyond a completed cut.
+    is_consistent: bool,
+    /// The offset in the cut that has just completed.
+    covered: Option<i64>,
 }
 
-impl ComparedGroup {
-    /// Names the cure, if the group itself keeps its offsets from being copied.
-    pub(crate) fn obstacle(&self) -> &'static str {
-        if self.has_members_here { ". It has members here: stop them for 10 s" } else { "" }
-    }
-
-    /// Returns the offsets that are neither copied nor replaced by local progress.
-    pub(crate) fn uncopied(&self) -> impl Iterator<Item = (&SourceOffset, Option<i64>)> {
-        let is_uncopied = |(theirs, ours): &&(SourceOffset, Option<wire::MirroredOffset>)| {
-            let differs = |ours: &wire::MirroredOffset| {
-                ours.source_offset.is_some() && ours.offset != theirs.offset
-            };
-            ours.as_ref().is_none_or(differs)
-        };
-        let uncopied = self.offsets.iter().filter(is_uncopied);
-        uncopied.map(|(theirs, ours)| (theirs, ours.as_ref().map(|ours| ours.offset)))
-    }
-}
-
-type TopicsByName<'a> = BTreeMap<&'a str, &'a wire::MirrorTopic>;
-
-fn by_name(topics: &[wire::MirrorTopic]) -> TopicsByName<'_> {
-    topics.iter().map(|topic| (name_of(topic), topic)).collect()
+/// Returns whether the source's offsets may belong to another log than the copy.
+fn has_stopped(topic: &wire::MirrorTopic, partition: i32) -> bool {
+    use MirrorProblemKind::{Deleted, Diverged, Recreated};
+    let problem = partition_of(topic, partition).ok().and_then(|copied| copied.problem);
+    // Without topic ids, the offsets of a deleted topic's successor look like a reset.
+    problem.is_some_and(|problem| matches!(problem.kind(), Deleted | Diverged | Recreated))
 }
 
 impl Mirror {
-    /// Compares the selected groups in these topics. A broker or a group may fail alone.
-    pub(crate) async fn compare_groups(
-        &self,
-        topics: &[wire::MirrorTopic],
-    ) -> Vec<Result<ComparedGroup>> {
-        let (mut groups, mut compared) = (Vec::new(), Vec::new());
-        for listed in self.source.groups().await {
-            match listed {
-                Ok(listed) => groups.extend(listed),
-                Err(error) => compared.push(Err(error)),
-            }
-        }
-        groups.retain(|group| !group.is_share && self.options.groups.has(&group.name));
-        let topics = by_name(topics);
-        let each = stream::iter(groups).map(|group| self.compare_group(group, &topics));
-        compared.extend(each.buffered(GROUPS_AT_ONCE).collect::<Vec<_>>().await);
-        compared.retain(|group| !group.as_ref().is_ok_and(|group| group.offsets.is_empty()));
-        compared
-    }
-
-    /// Reads the destination before the source, so that no import with an older offset of the
-    /// source can expect what a newer import has left.
-    async fn compare_group(
-        &self,
-        group: SourceGroup,
-        topics: &TopicsByName<'_>,
-    ) -> Result<ComparedGroup> {
-        let stored = self.calls.offsets(&group.name).await;
-        let mut theirs = self.source.committed(&group).await?;
-        theirs.retain(|offset| topics.contains_key(&*offset.at.topic));
-        // A group of other topics needs no right here.
-        let stored = if theirs.is_empty() { stored.unwrap_or_default() } else { stored? };
-        let ours = stored.offsets.into_iter();
-        let mut ours: BTreeMap<_, _> =
-            ours.map(|offset| ((offset.topic_id.clone(), offset.partition), offset)).collect();
-        let pair = |offset: SourceOffset| {
-            let key = (id_of(topics[&*offset.at.topic]), offset.at.partition);
-            (offset, ours.remove(&key))
-        };
-        let offsets = theirs.into_iter().map(pair).collect();
-        Ok(ComparedGroup { group, has_members_here: stored.has_members, offsets })
-    }
-
     /// Returns whether these groups have stopped at the source, and have their last offsets here.
     ///
     /// # Errors
@@ -108,14 +50,15 @@ impl Mirror {
         Ok(groups.iter().all(|name| copied.clone().any(|one| one.group.name == **name)))
     }
 
-    /// Copies the offsets of all selected groups once. A group that fails gets a warning.
-    pub(crate) async fn copy_offsets(&self) -> Result<()> {
-        let mut topics = self.filled_topics().await?;
-        if topics.is_empty() {
-            return Ok(());
-        }
-        let compared = self.compare_groups(&topics).await;
-        // Last, so that no offset is one of a topic that was created again meanwhile.
+    /// Imports the offsets of groups that were compared in these topics, up to a cut that has just
+    /// completed. Returns the error of each group that fails.
+    pub(crate) async fn import_groups(
+        &self,
+        groups: Vec<ComparedGroup>,
+        mut topics: Vec<wire::MirrorTopic>,
+        cut: Option<&Cut>,
+    ) -> Result<Vec<MirrorError>> {
+        // After the offsets, so that none is of a topic that was created again meanwhile.
         let names: Vec<String> = topics.iter().map(|topic| name_of(topic).to_owned()).collect();
         let at_source = self.source.metadata(Some(&names)).await?.topics;
         topics.retain(|topic| {
@@ -123,34 +66,103 @@ impl Mirror {
             now.is_some_and(|now| now.error.is_none() && !now.is_other_than(source_id_of(topic)))
         });
         let topics = &by_name(&topics);
-        let each = stream::iter(compared).for_each_concurrent(GROUPS_AT_ONCE, |group| async move {
-            if let Err(error) = async { self.import_offsets(group?, topics).await }.await {
-                self.warn("offsets", error);
-            }
+        let each = stream::iter(groups).map(|group| async move {
+            self.delete_vanished_offsets(&group, topics).await?;
+            self.import_group(group, topics, cut).await
         });
-        each.await;
+        let outcomes: Vec<_> = each.buffer_unordered(GROUPS_AT_ONCE).collect().await;
+        Ok(outcomes.into_iter().filter_map(Result::err).collect())
+    }
+
+    /// In a pair, deletes the offsets that the main cluster no longer has.
+    async fn delete_vanished_offsets(
+        &self,
+        compared: &ComparedGroup,
+        topics: &TopicsByName<'_>,
+    ) -> Result<()> {
+        let has_vanished = |offset: &&wire::MirroredOffset| {
+            let topic = topics.values().find(|topic| id_of(topic) == offset.topic_id);
+            self.catalog.is_some()
+                && topic.is_some_and(|topic| !has_stopped(topic, offset.partition))
+        };
+        let offsets =
+            compared.only_here.iter().filter(has_vanished).map(|offset| wire::CopiedOffset {
+                topic_id: offset.topic_id.clone(),
+                partition: Some(offset.partition),
+            });
+        let offsets: Vec<_> = offsets.collect();
+        let keeps_some = compared.has_other_topics || offsets.len() < compared.only_here.len();
+        if !offsets.is_empty() && compared.offsets.is_empty() && !keeps_some {
+            return self.delete_copied(&compared.group.name, Vec::new()).await;
+        }
+        for some in offsets.chunks(MOST_OFFSETS) {
+            self.delete_copied(&compared.group.name, some.to_vec()).await?;
+        }
         Ok(())
     }
 
-    async fn import_offsets(
+    /// Without offsets, deletes the group.
+    async fn delete_copied(&self, group: &str, offsets: Vec<wire::CopiedOffset>) -> Result<()> {
+        let request = wire::DeleteCopiedOffsetsRequest {
+            term: self.term(),
+            group_id: group.to_owned(),
+            offsets,
+        };
+        match self.standby.delete_offsets(request).await {
+            Err(error) if error.is(ErrorCode::GroupNotFound) => Ok(()),
+            outcome => Ok(outcome?),
+        }
+    }
+
+    async fn import_group(
         &self,
         compared: ComparedGroup,
         topics: &TopicsByName<'_>,
+        cut: Option<&Cut>,
     ) -> Result<()> {
-        let source_has_members = compared.group.has_members;
-        let each = compared.offsets.into_iter().filter_map(|(theirs, ours)| {
-            let topic = topics.get(&*theirs.at.topic)?;
-            offset_import(topic, theirs, ours, source_has_members)
-        });
-        let offsets: Vec<wire::OffsetImport> = each.collect();
-        for some in offsets.chunks(MOST_OFFSETS).filter(|_| !compared.has_members_here) {
-            let request = wire::ImportOffsetsRequest {
-                group_id: compared.group.name.clone(),
-                offsets: some.to_vec(),
-                source_has_members,
-                takes_over: false,
+        let ComparedGroup { group, has_members_here, offsets, .. } = compared;
+        let rules = ImportRules {
+            source_has_members: group.has_members,
+            is_share: group.is_share,
+            is_paired: self.catalog.is_some(),
+            is_consistent: self.options.consistent_offsets,
+            covered: None,
+        };
+        if has_members_here {
+            let why = || {
+                MirrorError::NotYet(format!(
+                    "group {:?} still has members at the standby",
+                    group.name
+                ))
             };
-            match self.calls.import_offsets(request).await {
+            return if rules.is_paired { Err(why()) } else { Ok(()) };
+        }
+        let each = offsets.into_iter().filter_map(|(theirs, ours)| {
+            let topic = topics.get(&*theirs.at.topic)?;
+            let covered = cut.and_then(|cut| cut.offset(&group.name, &theirs.at));
+            let is_local = ours.as_ref().is_some_and(|ours| ours.source_offset.is_none());
+            Some((offset_import(topic, theirs, ours, ImportRules { covered, ..rules })?, is_local))
+        });
+        for some in Vec::from_iter(each).chunks(MOST_OFFSETS) {
+            let request = wire::ImportOffsetsRequest {
+                group_id: group.name.clone(),
+                offsets: some.iter().map(|(import, _)| import.clone()).collect(),
+                source_has_members: group.has_members,
+                takes_over: some.iter().any(|(_, is_local)| *is_local),
+            };
+            let imported = match group.is_share {
+                true => self.standby.import_starts(request).await,
+                false => self.calls.import_offsets(request).await,
+            };
+            match imported {
+                // The main cluster has given the name to a group of the other kind.
+                Err(error) if rules.is_paired && error.is(ErrorCode::GroupKindMismatch) => {
+                    self.delete_copied(&group.name, Vec::new()).await?;
+                    return Err(MirrorError::NotYet(format!(
+                        "group {:?} is created again",
+                        group.name
+                    )));
+                }
                 // The group has moved, or a topic was promoted.
                 Err(error)
                     if error.is(ErrorCode::GroupNotEmpty)
@@ -162,34 +174,46 @@ impl Mirror {
     }
 }
 
+/// Returns the highest offset whose work is known to be copied.
+fn highest_covered(ours: Option<&wire::MirroredOffset>, log_start: i64, rules: ImportRules) -> i64 {
+    let imported = ours.filter(|ours| ours.source_offset.is_some()).map(|ours| ours.offset);
+    // No offset at all may mean "latest" to its group.
+    let uncovered = ours.map_or(log_start, |ours| ours.offset);
+    if rules.is_consistent { imported.max(rules.covered).unwrap_or(uncovered) } else { i64::MAX }
+}
+
 /// Returns the import of an offset, unless it would change nothing or must not be made.
 fn offset_import(
     topic: &wire::MirrorTopic,
     theirs: SourceOffset,
     ours: Option<wire::MirroredOffset>,
-    source_has_members: bool,
+    rules: ImportRules,
 ) -> Option<wire::OffsetImport> {
-    use MirrorProblemKind::{Deleted, Diverged, Recreated};
     let number = theirs.at.partition;
     let copied = partition_of(topic, number).ok();
-    let problem = copied.and_then(|copied| copied.problem).map(|problem| problem.kind());
-    let is_local = ours.as_ref().is_some_and(|ours| ours.source_offset.is_none());
-    // Without topic ids, the offsets of a deleted topic's successor look like a reset.
-    let is_stopped = matches!(problem, Some(Deleted | Diverged | Recreated));
-    if is_local || is_stopped || number >= topic.partition_count {
+    let log_start = copied.map_or(0, |copied| copied.log_start_offset);
+    let stays = ours.as_ref().filter(|ours| ours.source_offset.is_none()).is_some_and(|local| {
+        // A start offset follows the log start by itself, which is nobody's progress.
+        let is_at_start = rules.is_share && local.offset <= log_start;
+        let is_replaced = if is_at_start { theirs.offset > log_start } else { rules.is_paired };
+        !is_replaced || (rules.covered.is_none() && local.offset <= theirs.offset)
+    });
+    if stays || has_stopped(topic, number) || number >= topic.partition_count {
         return None;
     }
     // A leader that is silent or deposed must not lower what an earlier import has reached.
     let end = copied.map_or(0, |copied| copied.high_watermark);
     let end = end.max(ours.as_ref().map_or(0, |ours| ours.offset));
     let end = if mutants::planted!("offset-beyond-log") { i64::MAX } else { end };
+    let highest = highest_covered(ours.as_ref(), log_start, rules);
+    let skips_unfinished = rules.is_share && mutants::planted!("queue-starts-at-end");
     let wanted = wire::MirroredOffset {
         topic_id: id_of(topic),
         partition: number,
-        offset: theirs.offset.min(end),
+        offset: if skips_unfinished { end } else { theirs.offset.min(end).min(highest) },
         metadata: theirs.metadata,
         source_offset: Some(theirs.offset),
-        source_has_members,
+        source_has_members: rules.source_has_members,
     };
     (ours.as_ref() != Some(&wanted)).then(|| wire::OffsetImport {
         topic_id: wanted.topic_id,
@@ -207,10 +231,15 @@ mod tests {
 
     use super::*;
 
-    /// Returns the offset that is imported into a partition of this end.
-    fn imported(end: Option<i64>, theirs: i64, ours: Option<(i64, Option<i64>)>) -> Option<i64> {
-        let partition =
-            |high_watermark| wire::MirrorPartition { high_watermark, ..Default::default() };
+    type Stored = Option<(i64, Option<i64>)>;
+
+    /// Returns the offset that is imported into a partition that begins at 1, and has this end.
+    fn imported_by(rules: ImportRules, end: Option<i64>, theirs: i64, ours: Stored) -> Option<i64> {
+        let partition = |high_watermark| wire::MirrorPartition {
+            log_start_offset: 1,
+            high_watermark,
+            ..Default::default()
+        };
         let partitions = end.map(partition).into_iter().collect();
         let topic = wire::MirrorTopic { partition_count: 1, partitions, ..Default::default() };
         let theirs =
@@ -220,7 +249,15 @@ mod tests {
             source_offset,
             ..Default::default()
         });
-        offset_import(&topic, theirs, ours, false)?.offset
+        offset_import(&topic, theirs, ours, rules)?.offset
+    }
+
+    fn imported(end: Option<i64>, theirs: i64, ours: Stored) -> Option<i64> {
+        imported_by(ImportRules::default(), end, theirs, ours)
+    }
+
+    fn in_pair(covered: Option<i64>) -> ImportRules {
+        ImportRules { is_paired: true, is_consistent: true, covered, ..ImportRules::default() }
     }
 
     #[test]
@@ -234,5 +271,34 @@ mod tests {
         assert_eq!(imported(Some(9), 2, Some((7, Some(7)))), Some(2));
         assert_eq!(imported(Some(9), 7, Some((7, Some(7)))), None, "nothing has changed");
         assert_eq!(imported(Some(9), 2, Some((7, None))), None, "it was committed here");
+    }
+
+    #[test]
+    fn an_offset_rises_only_to_a_cut_and_falls_at_once() {
+        let imported =
+            |covered, theirs, ours| imported_by(in_pair(covered), Some(99), theirs, ours);
+        assert_eq!(imported(None, 50, None), Some(1), "it begins at the log start");
+        assert_eq!(imported(None, 50, Some((7, Some(7)))), Some(7));
+        assert_eq!(imported(Some(30), 50, Some((7, Some(7)))), Some(30));
+        assert_eq!(
+            imported(Some(30), 50, Some((40, Some(40)))),
+            Some(40),
+            "another process is ahead"
+        );
+        assert_eq!(imported(None, 3, Some((7, Some(7)))), Some(3));
+    }
+
+    #[test]
+    fn in_a_pair_a_cut_replaces_a_local_offset_even_by_a_lower_one() {
+        let imported = |covered| imported_by(in_pair(covered), Some(99), 50, Some((40, None)));
+        assert_eq!([imported(None), imported(Some(30))], [None, Some(30)]);
+    }
+
+    #[test]
+    fn a_queue_keeps_its_start_offset() {
+        let rules = ImportRules { is_share: true, ..in_pair(Some(40)) };
+        mutants::holds_unless("queue-starts-at-end", || {
+            imported_by(rules, Some(99), 40, None) == Some(40)
+        });
     }
 }

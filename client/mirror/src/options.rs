@@ -59,6 +59,8 @@ pub struct Intervals {
     pub quiet: Duration,
     /// The timeout of one call of the source.
     pub call: Duration,
+    /// Between two readings of the roles in a pair.
+    pub roles: Duration,
 }
 
 impl Default for Intervals {
@@ -71,6 +73,7 @@ impl Default for Intervals {
             stopped: seconds(10),
             quiet: seconds(10),
             call: seconds(30),
+            roles: seconds(1),
         }
     }
 }
@@ -85,6 +88,10 @@ pub struct MirrorOptions {
     pub topics: Selection,
     /// The groups whose offsets to copy.
     pub groups: Selection,
+    /// Whether offsets and log starts wait for cuts, and queues are copied too.
+    pub consistent_offsets: bool,
+    /// The topics that no cut waits for.
+    pub ignored_outputs: Option<Selection>,
     /// The most bytes that are read from the source in a second.
     pub bytes_per_second: Option<u64>,
     /// The most bytes of records that wait in memory.
@@ -107,6 +114,8 @@ impl MirrorOptions {
             name,
             topics: Selection::default(),
             groups: Selection::default(),
+            consistent_offsets: false,
+            ignored_outputs: None,
             bytes_per_second: None,
             buffer_bytes: 128 << 20,
             replication_factor: None,
@@ -120,12 +129,18 @@ impl MirrorOptions {
         !name.starts_with("__") && self.topics.has(name)
     }
 
+    pub(crate) fn ignores_output(&self, name: &str) -> bool {
+        self.ignored_outputs.as_ref().is_some_and(|ignored| ignored.has(name))
+    }
+
     pub(crate) fn check(&self) -> Result<()> {
         let copied = self.local_settings.keys().find(|key| COPIED_KEYS.contains(&key.as_str()));
         let why = if let Some(key) = copied {
             format!("local_settings has {key}, which follows the source: change it there")
         } else if self.name.len() > LONGEST_NAME {
             format!("the mirror's name has more than {LONGEST_NAME} bytes: shorten it")
+        } else if self.ignored_outputs.is_some() && !self.consistent_offsets {
+            "ignored_outputs needs consistent_offsets = true".to_owned()
         } else if self.buffer_bytes < LEAST_BUFFER {
             "buffer_bytes must be at least 16 MiB".to_owned()
         } else if self.bytes_per_second == Some(0) {

@@ -137,31 +137,12 @@ impl Mirror {
             }
             sleep(POLL_INTERVAL).await;
         };
+        let unchecked = Box::pin(self.uncopied_groups(&topics)).await;
         promote_all(&self.admin, &topics).await?;
         let grown = patiently(self.options.patience, || self.grown_since(&topics, &ends)).await;
         let unknown = |error| vec![format!("the source may have grown meanwhile: {error}")];
         let topics = topics.iter().map(MirrorTopic::of).collect();
-        let unchecked = Box::pin(self.unchecked_queues()).await;
         Ok(Promotion { topics, grown: grown.unwrap_or_else(unknown), unchecked })
-    }
-
-    async fn unchecked_queues(&self) -> Vec<String> {
-        let mut unchecked = Vec::new();
-        for listed in self.source.groups().await {
-            let mut queues = listed.unwrap_or_else(|error| {
-                unchecked.push(format!("the source's share groups are unknown: {error}"));
-                Vec::new()
-            });
-            queues.retain(|group| group.is_share && self.options.groups.has(&group.name));
-            unchecked.extend(queues.iter().map(|queue| {
-                format!(
-                    "share group {:?} is not copied, and it is unknown whether it has finished \
-                     these topics at the source",
-                    queue.name
-                )
-            }));
-        }
-        unchecked
     }
 
     /// Returns the ends of all partitions, if records, settings and offsets are copied.

@@ -1,16 +1,19 @@
-//! Runs a mirror: follows topics, copies records and copies offsets, each in a loop of its own.
+//! Runs a mirror: follows topics, copies records, offsets and a catalog, each in a loop of its own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::acls::AclPlan;
 use crate::context::Mirror;
 use crate::copier::{self, FilledTopics};
+use crate::erasures::BegunErasures;
 use crate::error::Result;
+use crate::findings::{Finder, FindingKind, of_mirror};
+use crate::offset_rounds::OffsetRounds;
 use crate::topics::PlannedTopic;
 
 /// The pause after a search for topics that has failed.
@@ -22,9 +25,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub struct DryRun {
     /// The selected topics.
     pub topics: Vec<PlannedTopic>,
-    /// The selected consumer groups.
+    /// The selected groups whose offsets are copied.
     pub groups: Vec<String>,
-    /// The selected share groups, which are not copied.
+    /// The selected share groups that are not copied.
     pub share_groups: Vec<String>,
     /// The ACLs, if both clusters show theirs.
     pub acls: Option<AclPlan>,
@@ -42,6 +45,8 @@ impl Mirror {
             Box::pin(self.keep_following(topics)),
             Box::pin(copier::run(Arc::clone(&self), watched)),
             Box::pin(self.keep_copying_offsets()),
+            Box::pin(self.keep_copying_the_catalog()),
+            Box::pin(self.keep_erasing()),
         );
     }
 
@@ -53,7 +58,9 @@ impl Mirror {
                 topics.send_replace(filled.into_iter().map(Arc::new).collect());
             });
             match followed.and(listed) {
-                Ok(()) => sleep(self.options.intervals.topics).await,
+                Ok(()) => {
+                    drop(timeout(self.options.intervals.topics, self.topics_due.notified()).await)
+                }
                 Err(error) => {
                     self.warn("topics", error);
                     sleep(RETRY_PAUSE).await;
@@ -63,10 +70,48 @@ impl Mirror {
     }
 
     async fn keep_copying_offsets(&self) {
+        let (mut rounds, mut last_report) = (OffsetRounds::default(), None);
+        let interval = self.options.intervals.offsets;
+        // The first cut of a standby ends the time in which it cannot take over.
+        let mut due = Instant::now() + if self.catalog.is_some() { interval / 5 } else { interval };
         loop {
-            sleep(self.options.intervals.offsets).await;
-            if let Err(error) = self.copy_offsets().await {
+            sleep_until(due).await;
+            let began = Instant::now();
+            if let Err(error) = self.copy_offsets(&mut rounds).await {
                 self.warn("offsets", error);
+            }
+            if let Err(error) = self.report(rounds.last_cut, &mut last_report).await {
+                self.warn("the report", error);
+            }
+            due = (began + interval).max(Instant::now() + interval / 5);
+        }
+    }
+
+    /// Records bring the catalog along, but a catalog also changes without records.
+    async fn keep_copying_the_catalog(&self) {
+        let Some(catalog) = &self.catalog else { return };
+        loop {
+            let problems = match catalog.copy().await {
+                Ok(omissions) => omissions,
+                Err(error) if error.may_pass() => {
+                    self.warn("the catalog", error);
+                    Vec::new()
+                }
+                Err(error) => vec![format!("neither the catalog nor a record is copied: {error}")],
+            };
+            problems.iter().for_each(|problem| self.warn("the catalog", problem));
+            let problems = problems.into_iter().map(|text| of_mirror(FindingKind::Problem, text));
+            self.findings.replace(Finder::Catalog, problems.collect());
+            sleep(self.options.intervals.roles).await;
+        }
+    }
+
+    async fn keep_erasing(&self) {
+        let mut begun = BegunErasures::new();
+        while self.catalog.is_some() {
+            sleep(self.options.intervals.offsets).await;
+            if let Err(error) = self.follow_erasures(&mut begun).await {
+                self.warn("erasures", error);
             }
         }
     }
@@ -94,7 +139,10 @@ impl Mirror {
             }
         }
         groups.retain(|group, _| self.options.groups.has(group));
-        let (share_groups, groups) = groups.keys().cloned().partition(|group| groups[group]);
+        let (share_groups, groups) = groups
+            .keys()
+            .cloned()
+            .partition(|group| groups[group] && !self.options.consistent_offsets);
         let acls = self.plan_acls(&[]).await;
         let acls = acls.map_err(|error| unknown.push(format!("the ACLs are not known: {error}")));
         Ok(DryRun { topics, groups, share_groups, acls: acls.ok(), unknown })

@@ -4,19 +4,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, stream};
+use waymark_client::ErrorCode;
 use waymark_proto::ids::TopicId;
-use waymark_proto::mirror::deletion_advice;
+use waymark_proto::mirror::{READ_ONLY_KEY, deletion_advice};
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 use wire::change_mirror_request::Change;
 
 use crate::context::{Mirror, id_of, name_of, patiently, source_id_of};
 use crate::error::{MirrorError, Result};
+use crate::findings::{self, Finder, FindingKind};
 use crate::source::SourceTopic;
 use crate::topic_settings;
 
 /// The topics that are created or changed at a time.
 const TOPICS_AT_ONCE: usize = 8;
+const UNPAIRED: &str = "the source is Waymark, and a mirror copies none of its schemas, users or \
+    rights. Both registries may give one id to different schemas, also after an import. For a \
+    standby, use `waymark standby pair`";
 
 /// What a mirror does with one of the source's topics.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
@@ -54,6 +59,12 @@ pub struct PlannedTopic {
     source_id: Option<TopicId>,
     #[serde(skip)]
     present: Option<wire::MirrorTopic>,
+    /// Whether only the mirror knows why it is blocked, and that lasts.
+    #[serde(skip)]
+    is_for_report: bool,
+    /// Whether the source is Waymark.
+    #[serde(skip)]
+    is_of_waymark: bool,
 }
 
 /// Returns the settings of `wanted` that a topic does not have yet.
@@ -98,8 +109,14 @@ impl Mirror {
                     }
                     (action, _) => action,
                 };
+            let is_recreated = topic.is_other_than(present.as_ref().and_then(source_id_of))
+                && present.as_ref().is_some_and(|own| self.is_source_of(own));
+            let is_for_report =
+                !is_recreated && !settings.as_ref().is_err_and(MirrorError::may_pass);
             let settings = settings.unwrap_or_default();
             PlannedTopic {
+                is_for_report,
+                is_of_waymark: settings.contains_key(READ_ONLY_KEY),
                 partitions: topic.partitions(),
                 action,
                 settings: topic_settings::copied(&settings),
@@ -150,13 +167,13 @@ impl Mirror {
             |own: &wire::MirrorTopic| own.state() == wire::MirrorTopicState::Mirroring;
         PlannedAction::Blocked(match present {
             None if !is_listed => return PlannedAction::Create,
-            Some(own) if self.is_source_of(own) && !is_mirroring(own) => {
+            Some(own) if self.is_source_of(own) && !is_mirroring(own) && self.catalog.is_none() => {
                 return PlannedAction::Promoted;
             }
-            Some(own) if self.is_source_of(own) && !topic.is_other_than(source_id_of(own)) => {
+            Some(own) if self.fills(own) && !topic.is_other_than(source_id_of(own)) => {
                 return PlannedAction::Continue;
             }
-            Some(own) if self.is_source_of(own) => {
+            Some(own) if self.fills(own) => {
                 format!("the source's topic was created again. To copy it anew, {delete}")
             }
             Some(own) if is_mirroring(own) => format!(
@@ -164,6 +181,10 @@ impl Mirror {
                  address, or exclude the topic",
                 own.source.as_ref().map_or("", |source| &source.cluster_id),
                 self.source_cluster
+            ),
+            _ if self.catalog.is_some() => format!(
+                "the standby has another topic of this name. Exclude it, or to replace it by a \
+                 copy, {delete}"
             ),
             _ => format!(
                 "a topic of this name exists here, and stays as it is. Exclude it, or for a \
@@ -180,12 +201,19 @@ impl Mirror {
             let why = "no topic matches. Check the patterns, and the right to read at the source";
             self.warn("topics", why);
         }
-        let each = stream::iter(plan).for_each_concurrent(TOPICS_AT_ONCE, |topic| async move {
-            if let Err(error) = self.follow_topic(&topic).await {
-                self.warn(&format!("topic {}", topic.name), error);
-            }
+        let is_unpaired = self.catalog.is_none() && plan.iter().any(|topic| topic.is_of_waymark);
+        let each = stream::iter(plan).map(|topic| async move {
+            let error = self.follow_topic(&topic).await.err()?;
+            self.warn(&format!("topic {}", topic.name), &error);
+            // Another process may have created it.
+            let is_taken = matches!(&error, MirrorError::Destination(error) if error.is(ErrorCode::TopicExists));
+            let lasts = topic.is_for_report && !error.may_pass() && !is_taken;
+            lasts.then(|| findings::of_topic(FindingKind::Problem, &topic.name, error))
         });
-        each.await;
+        let found: Vec<_> = each.buffered(TOPICS_AT_ONCE).collect().await;
+        let unpaired = is_unpaired.then(|| findings::of_mirror(FindingKind::Note, UNPAIRED));
+        self.findings
+            .replace(Finder::Topics, found.into_iter().flatten().chain(unpaired).collect());
         Ok(())
     }
 

@@ -133,6 +133,15 @@ impl Mirror {
         Ok(verified.into_values().collect())
     }
 
+    /// Returns a sentence for each group whose offsets a verification does not compare, because the
+    /// mirror does not copy them.
+    ///
+    /// # Errors
+    /// If the destination does not answer.
+    pub async fn unverified_groups(&self) -> Result<Vec<String>> {
+        Ok(Box::pin(self.uncopied_groups(&self.filled_topics().await?)).await)
+    }
+
     /// Describes the selected topics that are promoted, and that the source still has.
     async fn promoted_topics(&self) -> Result<Vec<wire::MirrorTopic>> {
         let at_source = self.source.metadata(None).await?.topics;

@@ -73,11 +73,18 @@ impl TopicConfig {
     }
 }
 
+/// What an erasure removes.
+enum ErasedValues {
+    OfKey(Bytes),
+    /// The values that a record below the offset of its partition replaces.
+    ReplacedBelow(BTreeMap<i32, i64>),
+}
+
 /// An erasure in progress.
 struct Eraser<'a> {
     admin: &'a Admin,
     topic: wire::TopicRef,
-    key: Bytes,
+    scope: ErasedValues,
     id: i64,
     /// The partitions that are not done.
     partitions: BTreeSet<i32>,
@@ -122,6 +129,25 @@ impl Admin {
         key: impl Into<Bytes>,
         within: Duration,
     ) -> Result<Erasure> {
+        self.erase(topic, ErasedValues::OfKey(key.into()), within).await
+    }
+
+    /// Like [`Self::erase_key`], at a standby, which does not learn the key: removes all values
+    /// that a record below the offset of its partition replaces.
+    ///
+    /// # Errors
+    /// As [`Self::erase_key`].
+    #[doc(hidden)]
+    pub async fn compact_copy(
+        &self,
+        topic: &str,
+        ends: BTreeMap<i32, i64>,
+        within: Duration,
+    ) -> Result<Erasure> {
+        self.erase(topic, ErasedValues::ReplacedBelow(ends), within).await
+    }
+
+    async fn erase(&self, topic: &str, scope: ErasedValues, within: Duration) -> Result<Erasure> {
         let began = Instant::now();
         let described = only(self.describe_topics([topic]).await?)?;
         let partitions = described.partitions.iter();
@@ -129,7 +155,7 @@ impl Admin {
         let mut eraser = Eraser {
             admin: self,
             topic: wire::TopicRef { topic_id, ..topic_ref(topic) },
-            key: key.into(),
+            scope,
             id: self.client.config().random.next_u64().max(1).cast_signed(),
             partitions: partitions.map(|it| it.partition).collect(),
 
@@ -219,14 +245,30 @@ impl Eraser<'_> {
 
     async fn erase_key(&self, partition: i32) -> Result<wire::EraseKeyResponse> {
         let answer = self.admin.call("erasing a key", |link, timeout| async move {
-            let request = wire::EraseKeyRequest {
-                topic: Some(self.topic.clone()),
-                partition: Some(partition),
-                key: self.key.clone(),
-                erasure_id: self.id,
-                timeout_ms: millis(timeout / 2),
-            };
-            link.answer(service(&link).erase_key(link.call(request, timeout)).await)
+            let (topic, erasure_id) = (Some(self.topic.clone()), self.id);
+            let timeout_ms = millis(timeout / 2);
+            link.answer(match &self.scope {
+                ErasedValues::OfKey(key) => {
+                    let (partition, key) = (Some(partition), key.clone());
+                    let request =
+                        wire::EraseKeyRequest { topic, partition, key, erasure_id, timeout_ms };
+                    service(&link).erase_key(link.call(request, timeout)).await
+                }
+                ErasedValues::ReplacedBelow(ends) => {
+                    let below = ends.get(&partition).copied().unwrap_or(0);
+                    let partition = Some(partition);
+                    let request = wire::CompactCopyRequest {
+                        topic,
+                        partition,
+                        below,
+                        erasure_id,
+                        timeout_ms,
+                    };
+                    super::standby_calls::service(&link)
+                        .compact_copy(link.call(request, timeout))
+                        .await
+                }
+            })
         });
         answer.await
     }

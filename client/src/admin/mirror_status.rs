@@ -6,7 +6,9 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use waymark_proto::v1 as wire;
 
+use super::mirror_reports::{LastReports, PairStatus, abandoned_copy};
 use super::{Admin, GroupFilter};
+use crate::ErrorCode;
 use crate::error::Result;
 
 /// The groups whose offsets are read at a time.
@@ -15,6 +17,9 @@ const GROUPS_AT_ONCE: usize = 16;
 const MOST_WARNINGS: usize = 8;
 /// A copy that lags by no more than this keeps up with its source.
 const CAUGHT_UP_MS: i64 = 5_000;
+const OFFSETS_BEFORE_OUTPUT: &str = "offsets are copied without regard to records, and a topic \
+    lags: after a forced promotion, a program that reads one topic and writes another skips the \
+    input whose output was not copied. Set consistent_offsets = true in the mirror's file";
 
 /// The mirror topics of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,6 +32,14 @@ pub struct MirrorStatus {
     pub groups: Vec<MirrorGroup>,
     /// Nodes whose groups are missing, because they did not answer.
     pub silent_nodes: Vec<i32>,
+    /// The cluster's part in its pair, if it is in one.
+    pub pair: Option<PairStatus>,
+    /// The age of the oldest offsets that wait for cuts, if any do.
+    pub offsets_age_ms: Option<i64>,
+    /// What a mirror cannot copy until somebody acts, each with its cure.
+    pub problems: Vec<String>,
+    /// What a mirror does not copy or promise, by its settings.
+    pub notes: Vec<String>,
 }
 
 /// What a mirror topic is doing.
@@ -86,7 +99,7 @@ pub enum MirrorGroupState {
     AtSource,
     /// It has read records at the source that are not copied yet.
     Behind,
-    /// One of its topics has a problem, or a leader that has not answered.
+    /// It or one of its topics has a problem, or a leader has not answered.
     Blocked,
     /// It has members here, or has committed here.
     Moved,
@@ -112,14 +125,12 @@ impl Admin {
     /// When no node answers in time.
     pub async fn mirror_status(&self) -> Result<MirrorStatus> {
         let calls = self.mirror_calls();
-        let (mut status, mut mirroring) = (MirrorStatus::default(), BTreeMap::new());
-        for described in calls.describe(&[]).await? {
-            let topic = MirrorTopic::of(&described);
-            if topic.state != MirrorState::Promoted {
-                mirroring.insert(described.topic.unwrap_or_default().topic_id, topic.state);
-            }
-            status.topics.push(topic);
-        }
+        let pair = match self.standby_calls().describe().await {
+            // A node of an earlier release keeps no reports.
+            Err(error) if error.is(ErrorCode::Unsupported) => wire::DescribePairResponse::default(),
+            described => described?,
+        };
+        let (mut status, mirroring) = MirrorStatus::of(calls.describe(&[]).await?, &pair);
         if mirroring.is_empty() {
             return Ok(status);
         }
@@ -133,7 +144,57 @@ impl Admin {
         while let Some((group, stored)) = reads.next().await.transpose()? {
             status.groups.extend(MirrorGroup::of(group, &stored, &mirroring));
         }
+        status.judge_groups(LastReports(&pair.reports));
         Ok(status)
+    }
+}
+
+impl MirrorStatus {
+    /// Returns the status without its groups, and the state of each topic that is still a mirror.
+    fn of(
+        topics: Vec<wire::MirrorTopic>,
+        pair: &wire::DescribePairResponse,
+    ) -> (Self, BTreeMap<Bytes, MirrorState>) {
+        let reports = LastReports(&pair.reports);
+        let mut status = Self {
+            pair: PairStatus::of(pair),
+            offsets_age_ms: reports.offsets_age_ms(),
+            problems: reports.problems(),
+            notes: reports.notes(),
+            ..Self::default()
+        };
+        let mut mirroring = BTreeMap::new();
+        for described in topics {
+            let mut topic = MirrorTopic::of(&described);
+            status.notes.extend(abandoned_copy(&described).filter(|_| status.pair.is_none()));
+            if topic.state != MirrorState::Promoted {
+                let mut problems = reports.findings(wire::MirrorFindingKind::Problem);
+                if problems.any(|problem| problem.topic == topic.name && problem.group.is_empty()) {
+                    topic.state = MirrorState::Problem;
+                }
+                mirroring.insert(described.topic.unwrap_or_default().topic_id, topic.state);
+            }
+            status.topics.push(topic);
+        }
+        (status, mirroring)
+    }
+
+    fn judge_groups(&mut self, reports: LastReports<'_>) {
+        for problem in reports.findings(wire::MirrorFindingKind::Problem) {
+            let named = self.groups.iter_mut().filter(|group| group.group == problem.group);
+            named.for_each(|group| group.state = MirrorGroupState::Blocked);
+        }
+        let lags = |topic: &MirrorTopic| {
+            let is_behind = topic.lag_records > 0 || topic.state != MirrorState::CaughtUp;
+            is_behind
+                && topic.state != MirrorState::Promoted
+                && !reports.is_consistent(&topic.source_cluster)
+        };
+        let has_copied_group =
+            self.groups.iter().any(|group| group.state != MirrorGroupState::Moved);
+        if has_copied_group && self.topics.len() > 1 && self.topics.iter().any(lags) {
+            self.notes.push(OFFSETS_BEFORE_OUTPUT.to_owned());
+        }
     }
 }
 

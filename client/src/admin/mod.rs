@@ -45,6 +45,7 @@ mod leader_transfer;
 mod limits;
 mod metrics;
 mod mirror_calls;
+mod mirror_reports;
 mod mirror_status;
 mod model;
 mod nodes;
@@ -55,6 +56,7 @@ mod rotation;
 mod schema_contracts;
 mod schemas;
 mod several_calls;
+mod standby_calls;
 mod topic_defaults;
 mod topic_status;
 mod topics;
@@ -98,6 +100,7 @@ pub use layout::{
 pub use limits::{LimitChange, TenantUsage};
 pub use metrics::{Metric, MetricHistory, MetricSelection, MetricSeries, OutcomeRates, TopicRates};
 pub use mirror_calls::MirrorCalls;
+pub use mirror_reports::{ClusterRole, PairStatus};
 pub use mirror_status::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
 pub use model::{
     ClusterDescription, ClusterFeature, ConfigChange, ConfigEntry, DeleteRecordsBefore, Health,
@@ -114,6 +117,7 @@ pub use schemas::{
     SubjectListing, SubjectListings,
 };
 pub use several_calls::PartialFailure;
+pub use standby_calls::StandbyCalls;
 pub use topic_defaults::{DefaultsChanged, TopicLoss};
 pub use topic_status::{PartitionStatus, TopicSetting, TopicSettings};
 pub use transactions::{

@@ -46,6 +46,8 @@ struct ErasureOutput {
     backups: BTreeSet<String>,
     old_versions: BTreeSet<String>,
     not_erased: &'static str,
+    /// The standby, which erases by itself.
+    standby: Option<String>,
 }
 
 pub(super) async fn erase(
@@ -60,7 +62,10 @@ pub(super) async fn erase(
     let Erasure { tombstones, confirmed_nodes, pending, backups, old_versions } = erasure;
     let tombstones =
         tombstones.into_iter().map(|(partition, offset)| Tombstone { partition, offset }).collect();
+    let pair = admin.standby_calls().describe().await.ok();
+    let standby = pair.and_then(|pair| Some(pair.state?.peer?.name));
     let output = ErasureOutput {
+        standby,
         topic,
         confirmed,
         tombstones,
@@ -95,6 +100,11 @@ fn text(output: &ErasureOutput) -> String {
         format!("the backup {backup} may still have values of the key: take it again, or delete it")
     }));
     lines.extend(output.old_versions.iter().map(|text| format!("warning: {}", printable(text))));
+    lines.extend(output.standby.iter().map(|standby| {
+        format!(
+            "the standby {standby:?} follows by itself: `waymark standby check` lists it until then"
+        )
+    }));
     lines.push(format!("note: {}", output.not_erased));
     lines.join("\n")
 }

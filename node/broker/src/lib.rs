@@ -33,6 +33,7 @@
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
 //! | `tiering` | uploads to the bucket, the claim on it, and sweeps |
 //! | `mirror` | topics that copy those of another cluster |
+//! | `standby` | the cluster's role in its pair, the copy of the catalog, and mirrors' reports |
 //! | `schemas` | the schema registry, and topics that demand known schemas |
 //! | `backup`, `backup_checks` | serving checkpoints to a backup; whether those in the bucket can be restored |
 //! | `old_versions` | what the bucket keeps of deleted objects |
@@ -89,6 +90,7 @@ mod routing;
 pub mod schemas;
 mod sequence_starts;
 pub mod share;
+pub mod standby;
 mod startup;
 mod stats;
 mod team_mistakes;
@@ -215,6 +217,7 @@ struct BrokerCore {
     transactions_seen: transactions::Ages,
     registry: schemas::RegistryWork,
     shares: share::ShareWork,
+    last_export: standby::LastExport,
     team_mistakes: Mutex<BTreeMap<&'static str, u64>>,
     tenants: tenants::StoredBytes,
     allowances: allowances::Allowances,
@@ -270,6 +273,7 @@ impl Broker {
             transactions_seen: transactions::Ages::default(),
             registry: schemas::RegistryWork::default(),
             shares: share::ShareWork::default(),
+            last_export: standby::LastExport::default(),
             team_mistakes: Mutex::default(),
             tenants: tenants::StoredBytes::default(),
             allowances: allowances::Allowances::default(),

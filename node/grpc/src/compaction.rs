@@ -1,30 +1,17 @@
 //! The compaction service: the backlog of a topic, and the two steps of an erasure.
 
-use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use waymark_macros::async_impl;
-use waymark_node_broker::admin::{ErasureProgress, KeyErasure, PartitionStatus};
+use waymark_node_broker::admin::{ErasureScope, KeyErasure, PartitionStatus};
 use waymark_proto::ids::NodeId;
 use waymark_proto::v1;
 use waymark_proto::v1::compaction_service_server::CompactionService;
 
 use super::Api;
 use super::call::CallContext;
-use super::refusal::{invalid, missing};
+use super::erasure_calls::{erasure_id, erasure_progress, work_until};
+use super::refusal::invalid;
 use super::status::whole_call;
-use super::topic_refs::deadline;
-
-/// Returns the time until which a call may work, and still say what it waits for.
-fn work_until(call: &CallContext, timeout_ms: i32) -> Result<Instant, Status> {
-    Ok(deadline(call, timeout_ms)?.min(call.deadline - call.remaining() / 8))
-}
-
-/// Refuses the default, which would make separate erasures look like attempts of one.
-fn erasure_id(given: i64) -> Result<u64, Status> {
-    Some(given.cast_unsigned())
-        .filter(|id| *id != 0)
-        .ok_or_else(|| whole_call(missing("erasure_id")))
-}
 
 fn described(status: PartitionStatus) -> Option<v1::PartitionCompaction> {
     status.compaction.map(|compaction| v1::PartitionCompaction {
@@ -56,18 +43,10 @@ impl CompactionService for Api {
         let deadline = work_until(&call, request.timeout_ms)?;
         let named = self.named_partition(request.topic.as_ref(), request.partition).await;
         let (_, at) = named.map_err(self.refused(&call))?;
-        let erasure = KeyErasure { id: erasure_id(request.erasure_id)?, at, key: request.key };
+        let scope = ErasureScope::Key(request.key);
+        let erasure = KeyErasure { id: erasure_id(request.erasure_id)?, at, scope };
         let progress = self.admin().erase_key(erasure, deadline).await;
-        let ErasureProgress { tombstone, pending, backups, old_versions } =
-            progress.map_err(self.refused(&call))?;
-        Ok(Response::new(v1::EraseKeyResponse {
-            done: pending.is_none(),
-            pending: pending.unwrap_or_default(),
-            tombstone_offset: tombstone,
-            backups,
-            old_versions: old_versions.unwrap_or_default(),
-            ..Default::default()
-        }))
+        Ok(Response::new(erasure_progress(progress.map_err(self.refused(&call))?)))
     }
 
     async fn erase_files(

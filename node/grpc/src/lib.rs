@@ -12,6 +12,7 @@
 //! | `rotation`, `certificate_check` | old passwords and revoked certificates; refusing the latter |
 //! | `nodes` | changes of the nodes, and their moves |
 //! | `mirror` | topics that copy those of another cluster |
+//! | `standby` | pairs of clusters, and the reports of mirrors |
 //! | `backup` | reading shards for a backup |
 //! | `budget` | counting requests and responses against the memory that all clients share |
 //! | `topic_refs` | resolving topic references |
@@ -44,6 +45,7 @@ mod cluster;
 mod compaction;
 mod convert;
 mod cursors;
+mod erasure_calls;
 mod fan_out;
 mod features;
 mod fetch;
@@ -74,6 +76,7 @@ mod rotation;
 mod schemas;
 mod shares;
 mod silence;
+mod standby;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -121,6 +124,7 @@ use waymark_proto::v1::rotation_service_server::RotationServiceServer;
 use waymark_proto::v1::schema_contract_service_server::SchemaContractServiceServer;
 use waymark_proto::v1::schema_service_server::SchemaServiceServer;
 use waymark_proto::v1::share_service_server::ShareServiceServer;
+use waymark_proto::v1::standby_service_server::StandbyServiceServer;
 use waymark_proto::v1::topic_defaults_service_server::TopicDefaultsServiceServer;
 use waymark_proto::v1::topic_service_server::TopicServiceServer;
 use waymark_proto::v1::transaction_service_server::TransactionServiceServer;
@@ -190,7 +194,7 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 24] = [
+pub const SERVICES: [&str; 25] = [
     "waymark.v1.AccessService",
     "waymark.v1.AppService",
     "waymark.v1.AtomicWriteService",
@@ -212,6 +216,7 @@ pub const SERVICES: [&str; 24] = [
     "waymark.v1.SchemaContractService",
     "waymark.v1.SchemaService",
     "waymark.v1.ShareService",
+    "waymark.v1.StandbyService",
     "waymark.v1.TopicDefaultsService",
     "waymark.v1.TopicService",
     "waymark.v1.TransactionService",
@@ -267,6 +272,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(SchemaContractServiceServer))
         .add_service(served!(SchemaServiceServer))
         .add_service(served!(ShareServiceServer))
+        .add_service(served!(StandbyServiceServer))
         .add_service(served!(TopicDefaultsServiceServer))
         .add_service(served!(TopicServiceServer))
         .add_service(served!(TransactionServiceServer))

@@ -318,6 +318,8 @@ fn groups(code: FailureCode) -> i16 {
         Is::InvalidGroupId => INVALID_GROUP_ID,
         Is::InvalidTimeout => INVALID_SESSION_TIMEOUT,
         Is::MetadataTooLarge => OFFSET_METADATA_TOO_LARGE,
+        // The cluster is a standby, or fenced.
+        Is::PolicyViolation => POLICY_VIOLATION,
         Is::TopicNotFound | Is::PartitionNotFound => UNKNOWN_TOPIC_OR_PARTITION,
         Is::InvalidArgument => INVALID_REQUEST,
         _ => UNKNOWN_SERVER_ERROR,

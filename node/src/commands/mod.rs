@@ -51,6 +51,7 @@ mod process;
 mod recover;
 mod results;
 mod schema;
+mod standby;
 mod telemetry;
 mod usage;
 
@@ -85,6 +86,9 @@ enum NodeCommand {
     /// Copy topics and committed offsets from another cluster, with identical offsets
     #[command(subcommand)]
     Mirror(Box<mirror::MirrorCommand>),
+    /// Keep a second cluster ready for a disaster: pair, check, fail over, and switch back
+    #[command(subcommand)]
+    Standby(Box<standby::StandbyCommand>),
     /// Register, list and check the schemas of records, and import those of another registry
     #[command(subcommand)]
     Schema(Box<schema::SchemaCommand>),
@@ -120,6 +124,7 @@ fn grammar() -> clap::Command {
         contents::added_to,
         mirror::added_to,
         schema::added_to,
+        standby::added_to,
     ];
     help::laid_out(
         with_shared_options.iter().fold(Arguments::command(), |grammar, add| add(grammar)),
@@ -156,6 +161,7 @@ pub(crate) fn run() -> ExitCode {
             return cert::revoke::run(&command, &matches);
         }
         NodeCommand::Mirror(command) => return mirror::run(&command, &matches),
+        NodeCommand::Standby(command) => return standby::run(&command, &matches),
         NodeCommand::Schema(command) => return schema::run(&command, &matches),
         NodeCommand::Export(arguments) => return contents::run_export(&arguments, &matches),
         NodeCommand::Apply(arguments) => return contents::run_apply(&arguments, &matches),

@@ -65,11 +65,13 @@ pub enum Feature {
     TopicDefaults,
     /// A schema may have metadata and rules.
     SchemaContracts,
+    /// Two clusters form a pair, and a mirror copies queues and reports what it cannot copy (S38).
+    Standby,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -97,6 +99,7 @@ impl Feature {
         Self::Allowances,
         Self::TopicDefaults,
         Self::SchemaContracts,
+        Self::Standby,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -130,6 +133,7 @@ impl Feature {
             Self::Allowances => "allowances",
             Self::TopicDefaults => "topic-defaults",
             Self::SchemaContracts => "schema-contracts",
+            Self::Standby => "standby",
         }
     }
 
@@ -182,6 +186,7 @@ impl Feature {
             Self::Allowances => "no team can use up groups, producers or schemas for the others",
             Self::TopicDefaults => "one setting, such as retention, may hold for all topics",
             Self::SchemaContracts => "a schema may have metadata and rules",
+            Self::Standby => "a second cluster may take over, with queues, schemas and rights",
         }
     }
 

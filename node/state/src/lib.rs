@@ -18,6 +18,7 @@
 //! | `transactions`, `transactional_writes`, `pending_offsets` | transactions, their records and their offsets |
 //! | `share` | which records share groups have finished |
 //! | `mirror` | imports of another cluster's batches and offsets |
+//! | `standby` | a cluster's role in its pair, and the reports of mirrors |
 //! | `retention_holds` | the floors at which groups hold back retention |
 //! | `deleted` | topics that are gone, so that a late command does not bring them back |
 //! | `majority` | the one definition of a majority |
@@ -53,6 +54,7 @@ pub mod rows;
 pub mod schemas;
 mod shard;
 pub mod share;
+pub mod standby;
 pub mod tiering;
 pub mod topic_config;
 mod transactional_writes;

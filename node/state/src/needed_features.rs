@@ -4,6 +4,7 @@ use super::access::{AccessChange, Acl};
 use super::command::{CatalogCommand, Command, PartitionRole, TopologyChange};
 use super::feature::{Feature, Features};
 use super::groups::GroupChange;
+use super::mirror::MirrorEntry;
 use super::schemas::{SchemaChange, SchemaEntry};
 use super::share::{ShareChange, ShareEntry};
 use super::tiering::TieringStep;
@@ -25,6 +26,7 @@ impl Command {
                 return needed.max().or(Some(Feature::ShareGroups));
             }
             Self::Share(_) => return Some(Feature::ShareGroups),
+            Self::Mirror(MirrorEntry::ImportStarts(_)) => return Some(Feature::Standby),
             Self::Mirror(_) => return Some(Feature::Mirror),
             Self::Tiering(entry) => return Some(entry.step.feature()),
             Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
@@ -156,6 +158,7 @@ impl CatalogCommand {
             },
             Self::AlterGroup { .. } => return Some(Feature::ShareGroups),
             Self::AlterTopicDefaults { .. } => return Some(Feature::TopicDefaults),
+            Self::Standby(_) => return Some(Feature::Standby),
             Self::ClaimBucket { .. } => return Some(Feature::TieredStorage),
             Self::AuditTopic(_) => return Some(Feature::Teams),
             Self::Audited(record, inner) if !record.whole_change.is_empty() => {

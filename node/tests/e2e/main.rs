@@ -83,6 +83,7 @@ mod short_topics;
 mod shutdown;
 mod single_node;
 mod slips;
+mod standby;
 mod startup;
 mod tiering;
 mod topic_defaults;

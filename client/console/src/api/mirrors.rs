@@ -25,5 +25,9 @@ pub(super) async fn status(call: &ApiCall) -> ApiResult {
         "group_count": status.groups.len(),
         "groups": Vec::from_iter(status.groups.iter().take(NAMED_GROUPS)),
         "silent_nodes": status.silent_nodes,
+        "pair": status.pair,
+        "offsets_age_ms": status.offsets_age_ms,
+        "problems": status.problems,
+        "notes": status.notes,
     }))
 }

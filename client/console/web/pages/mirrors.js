@@ -1,4 +1,4 @@
-// Mirrors: how far each copy has come, and which groups are ready to move.
+// Mirrors: the role in a pair, how far each copy has come, and which groups are ready to move.
 
 import { command } from '../command.js';
 import { Banner, Card, Empty, PageHead, groupLink, meter, name, none, prose, state, topicLink } from '../components/basics.js';
@@ -15,7 +15,7 @@ const STATES = {
   ready: ['healthy', 'Ready to move'],
   'at-source': ['note', 'Reads at the source'],
   behind: ['note', 'Waits for records that it has read'],
-  blocked: ['warning', 'Waits for a topic with a problem'],
+  blocked: ['warning', 'Waits for a problem to be mended'],
   moved: ['healthy', 'Reads here'],
 };
 
@@ -53,15 +53,36 @@ const GROUPS = [
 /** @param {MirrorRow} row */
 const warnings = (row) => row.warnings.map((warning) => html`<${Banner} tone="warning"><b>${name(row.name)}:</b> ${prose(warning)}<//>`);
 
+/** @type {Record<string, [Tone, string, string]>} */
+const ROLES = {
+  main: ['note', 'This is the main cluster', '`waymark standby check` says whether its peer can take over.'],
+  standby: ['note', 'This is the standby', 'It takes no changes until `waymark standby failover` or `switch`.'],
+  fenced: ['warning', 'This cluster is fenced', 'It takes no changes. Finish `waymark standby switch`, or after a failover run `waymark standby rejoin`.'],
+};
+
+/** @param {PairStatus} pair */
+function role(pair) {
+  const [tone, title, advice] = ROLES[pair.role] ?? ['unknown', 'This cluster has an unknown role', ''];
+  const erasure = (/** @type {string} */ topic) => html`<${Banner} tone="warning"><b>${name(topic)}:</b> it may still have a value that the peer has erased.<//>`;
+  return html`<${Banner} tone=${tone}><b>${title}</b> in term ${pair.term}, and its peer is ${name(pair.peer)}. ${prose(advice)}<//>
+    ${pair.pending_erasures.map(erasure)}`;
+}
+
+/** @param {MirrorStatus} status */
+const reports = (status) => html`${status.pair && role(status.pair)}
+  ${status.problems.map((problem) => html`<${Banner} tone="warning">${prose(problem)}<//>`)}
+  ${status.notes.map((note) => html`<${Banner} tone="note">${prose(note)}<//>`)}`;
+
 export default function MirrorsPage() {
   /** @type {import('../poll.js').Polled<MirrorStatus>} */
   const polled = useTable('mirror/status', {}, 'name');
-  const { rows = [], groups = [], silent_nodes: silent = [], group_count: all = 0 } = polled.data ?? {};
+  const { rows = [], groups = [], silent_nodes: silent = [], group_count: all = 0, offsets_age_ms: age } = polled.data ?? {};
   const empty = html`<${Empty} title="No topic is a mirror">
     ${prose('`waymark mirror run --from HOST:PORT` copies topics and groups from Kafka or from another cluster. Every record keeps its offset.')}
   <//>`;
   const groupsTitle = all > groups.length ? `The first ${count(groups.length)} of ${plural(all, 'group')}` : plural(all, 'group');
   return html`<${PageHead} title="Mirrors" command=${command('mirror status', [], {})} />
+    ${polled.data && reports(polled.data)}
     ${rows.map(warnings)}
     ${silent.length > 0 && html`<${Banner} tone="unknown"><b>No answer from ${nodeNames(silent)}:</b> groups that are coordinated there may be missing.<//>`}
     <${Card} title=${polled.data ? plural(polled.data.total, 'topic') : 'Topics'} tools=${html`<${Filter} label="Filter by topic" />`}>
@@ -71,5 +92,6 @@ export default function MirrorsPage() {
     ${all > 0 && html`<${Card} title=${groupsTitle}>
       <${Table} label="Mirrored groups" columns=${GROUPS} rows=${groups} id=${(/** @type {MirrorGroup} */ row) => row.group} />
     <//>`}
+    ${age != null && html`<p class="muted">The offsets wait for cuts, and are ${duration(age)} old.</p>`}
     ${rows.length > 0 && html`<p class="muted">${prose('This is what the mirror has last reported. `waymark mirror verify` asks the source.')}</p>`}`;
 }

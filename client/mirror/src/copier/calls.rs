@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use waymark_client::TopicPartition;
+use waymark_node_base::mutants;
 use waymark_proto::v1 as wire;
 
 use super::check::check_partitions;
 use super::{CallOutcome, CopiedPartition, Copier, CopyPhase};
-use crate::context::{id_of, source_id_of};
-use crate::source::{FetchFrom, SourceFetchLimits};
+use crate::context::{Mirror, id_of, source_id_of};
+use crate::error::Result;
+use crate::source::{FetchFrom, Fetched, SourceFetchLimits};
 
 /// The most topics that are checked at a time.
 const MOST_CHECKS: usize = 8;
@@ -32,6 +34,24 @@ struct NextFetch {
     /// Each with the time at which it last returned records, and its generation.
     positions: Vec<(Instant, u64, FetchFrom)>,
     omits_full: bool,
+}
+
+/// Fetches, and in a pair holds the records back until the standby has the catalog from after the
+/// fetch. So no record arrives before its schema, or before an earlier denial.
+async fn fetch_after_catalog(
+    mirror: &Mirror,
+    address: &str,
+    positions: &[FetchFrom],
+    limits: SourceFetchLimits,
+) -> Result<Vec<Result<Fetched>>> {
+    let outcomes = mirror.source.fetch(address, positions, limits).await?;
+    let has_records = outcomes.iter().flatten().any(|fetched| !fetched.records.is_empty());
+    if let Some(catalog) = mirror.catalog.as_ref().filter(|_| has_records)
+        && !mutants::planted!("records-before-catalog")
+    {
+        catalog.await_newest().await?;
+    }
+    Ok(outcomes)
 }
 
 impl Copier {
@@ -168,7 +188,8 @@ impl Copier {
         let mirror = Arc::clone(&self.mirror);
         self.fetching.insert(Arc::clone(&address));
         self.calls.spawn(async move {
-            let outcomes = mirror.source.fetch(&address, &positions, limits).await;
+            let outcomes =
+                Box::pin(fetch_after_catalog(&mirror, &address, &positions, limits)).await;
             CallOutcome::Fetched(address, partitions, outcomes)
         });
     }

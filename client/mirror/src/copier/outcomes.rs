@@ -118,7 +118,11 @@ impl Copier {
     }
 
     fn take_fetch(&mut self, at: &TopicPartition, generation: u64, outcome: Result<Fetched>) {
+        let known = self.partitions.get(at);
+        let highest_start =
+            known.map_or(0, |known| self.mirror.highest_start(&known.topic, at.partition));
         let Some(copy) = copy_of(&mut self.partitions, at, generation) else { return };
+        copy.highest_start = highest_start;
         let intervals = self.mirror.options.intervals;
         let problem = match outcome {
             Ok(fetched) => copy.take(fetched, self.entry_bytes, intervals.idle_import).err(),

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use waymark_node_base::mutants;
 use waymark_proto::v1 as wire;
 
 use crate::batches::{ImportQueue, PendingImport};
@@ -35,6 +36,10 @@ pub(super) struct PartitionCopy {
     /// When the last fetch returned records. The partition that has waited longest comes first.
     pub(super) fetched_at: Instant,
     log_start: i64,
+    /// The log start that the last cut allows.
+    pub(super) highest_start: i64,
+    /// The source's log start, if the copy has jumped there.
+    jumped_to: i64,
     /// The source's high watermarks, each with the last time at which it was seen.
     samples: VecDeque<(i64, Instant)>,
     /// The log start and the high watermark that the last import carried, and its time.
@@ -55,6 +60,8 @@ impl PartitionCopy {
             import_due: now,
             fetched_at: now,
             log_start: 0,
+            highest_start: 0,
+            jumped_to: 0,
             samples: VecDeque::new(),
             reported: None,
         };
@@ -65,7 +72,10 @@ impl PartitionCopy {
                 copy.note_bounds(log_start, high_watermark, now);
                 let mut jump = PendingImport::empty(end);
                 match jump.fill_to(log_start) {
-                    Ok(()) if log_start > end => copy.queue.push(jump),
+                    Ok(()) if log_start > end => {
+                        copy.jumped_to = log_start;
+                        copy.queue.push(jump);
+                    }
                     Ok(()) => {}
                     Err(problem) => copy.stop(problem, stopped),
                 }
@@ -135,7 +145,12 @@ impl PartitionCopy {
     }
 
     fn news(&self) -> (i64, Option<i64>) {
-        (self.log_start, self.samples.back().map(|(high_watermark, _)| *high_watermark))
+        let highest = self.highest_start.max(self.jumped_to);
+        let highest = if mutants::planted!("start-passes-cut") { i64::MAX } else { highest };
+        (
+            self.log_start.min(highest),
+            self.samples.back().map(|(high_watermark, _)| *high_watermark),
+        )
     }
 
     /// Returns the fields of a request that an import and the news of the source decide.
@@ -158,5 +173,25 @@ impl PartitionCopy {
             problem: import.problem,
             ..Default::default()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the log start of the first import into a copy that ends at 10.
+    fn imported_start(log_start: i64, highest_start: i64) -> i64 {
+        let leader = SourceLeader { address: "a:1".into(), epoch: 0 };
+        let checked = Continuity::Intact { leader, log_start, high_watermark: 20 };
+        let mut copy = PartitionCopy::new(1, 10, checked, Duration::ZERO);
+        copy.highest_start = highest_start;
+        copy.request(&PendingImport::empty(10)).log_start_offset
+    }
+
+    #[test]
+    fn a_log_start_waits_for_the_cut_unless_the_copy_must_jump() {
+        mutants::holds_unless("start-passes-cut", || imported_start(8, 3) == 3);
+        assert_eq!([imported_start(8, i64::MAX), imported_start(15, 3)], [8, 15]);
     }
 }

@@ -1,12 +1,17 @@
-//! The groups of a source, and the committed offsets of its consumer groups.
+//! The groups of a source: the committed offsets of consumer groups, and the start offsets of share
+//! groups.
 
 use futures::future::join_all;
+use kafka_protocol::error::ResponseError;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::{
-    DescribeGroupsRequest, GroupId, ListGroupsRequest, OffsetFetchRequest,
+    DescribeGroupsRequest, DescribeShareGroupOffsetsRequest, FindCoordinatorRequest, GroupId,
+    ListGroupsRequest, OffsetFetchRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use waymark_client::TopicPartition;
 
+use super::metadata::address_of;
 use super::pool::SourceCluster;
 use crate::error::{MirrorError, Result};
 
@@ -15,7 +20,7 @@ use crate::error::{MirrorError, Result};
 pub(crate) struct SourceGroup {
     pub(crate) name: String,
     pub(crate) has_members: bool,
-    /// A share group has no offsets that could be copied: it finishes records in any order.
+    /// A share group finishes records in any order, so it has only start offsets.
     pub(crate) is_share: bool,
     coordinator: String,
 }
@@ -66,9 +71,63 @@ impl SourceCluster {
         each.collect()
     }
 
-    /// Returns all committed offsets of a group that are positions in a log.
+    /// Finds a group that no broker has listed. Only its coordinator can tell whether it is gone,
+    /// hidden from the mirror's user, or on its way to another broker.
+    pub(crate) async fn unlisted_group(&self, name: String, is_share: bool) -> Result<SourceGroup> {
+        let request =
+            FindCoordinatorRequest::default().with_key(StrBytes::from_string(name.clone()));
+        let found = self.call_any(&request, 1..=3).await?;
+        MirrorError::check(found.error_code, || format!("read the offsets of group {name:?}"))?;
+        Ok(SourceGroup {
+            name,
+            has_members: false,
+            is_share,
+            coordinator: address_of(&found.host, found.port),
+        })
+    }
+
+    async fn start_offsets(&self, id: GroupId, group: &SourceGroup) -> Result<Vec<SourceOffset>> {
+        let wanted =
+            DescribeShareGroupOffsetsRequestGroup::default().with_group_id(id).with_topics(None);
+        let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![wanted]);
+        let answer = self.call(&group.coordinator, &request, 0..=0).await?;
+        let what = || format!("read the offsets of group {:?}", group.name);
+        let omitted = || MirrorError::NotYet(format!("the source did not {}", what()));
+        let found = answer.groups.first().ok_or_else(omitted)?;
+        self.drop_if_misdirected(&group.coordinator, found.error_code);
+        MirrorError::check(found.error_code, what)?;
+        let mut offsets = Vec::new();
+        for topic in &found.topics {
+            for partition in &topic.partitions {
+                MirrorError::check(partition.error_code, what)?;
+                let at = TopicPartition::new(topic.topic_name.as_str(), partition.partition_index);
+                offsets.push(SourceOffset { at, offset: partition.start_offset, metadata: None });
+            }
+        }
+        Ok(offsets)
+    }
+
+    /// Returns all offsets of a group that are positions in a log.
     pub(crate) async fn committed(&self, group: &SourceGroup) -> Result<Vec<SourceOffset>> {
         let id = GroupId(StrBytes::from_string(group.name.clone()));
+        let offsets = match group.is_share {
+            true => self.start_offsets(id, group).await,
+            false => self.consumer_offsets(id, group).await,
+        };
+        let mut offsets = match offsets {
+            // A group of the other kind has taken the name.
+            Err(error) if error.source_code() == Some(ResponseError::GroupIdNotFound) => Vec::new(),
+            offsets => offsets?,
+        };
+        offsets.retain(|committed| committed.offset >= 0);
+        Ok(offsets)
+    }
+
+    async fn consumer_offsets(
+        &self,
+        id: GroupId,
+        group: &SourceGroup,
+    ) -> Result<Vec<SourceOffset>> {
         let request = OffsetFetchRequest::default().with_group_id(id).with_topics(None);
         let answer = self.call(&group.coordinator, &request, 5..=7).await?;
         self.drop_if_misdirected(&group.coordinator, answer.error_code);
@@ -85,7 +144,6 @@ impl SourceCluster {
                 });
             }
         }
-        offsets.retain(|committed| committed.offset >= 0);
         Ok(offsets)
     }
 }

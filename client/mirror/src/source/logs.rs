@@ -1,4 +1,4 @@
-//! Fetches committed batches from a source, and looks up the bounds of its logs and epochs.
+//! Fetches committed batches from a source, and looks up the ends of its epochs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,13 +7,10 @@ use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use kafka_protocol::messages::{
-    BrokerId, FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest,
-};
+use kafka_protocol::messages::{BrokerId, FetchRequest, OffsetForLeaderEpochRequest};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 use waymark_client::TopicPartition;
@@ -24,7 +21,7 @@ use super::pool::SourceCluster;
 use crate::error::{MirrorError, Result};
 
 /// The replica id of a consumer.
-const CONSUMER: BrokerId = BrokerId(-1);
+pub(super) const CONSUMER: BrokerId = BrokerId(-1);
 const READ_COMMITTED: i8 = 1;
 /// The first version of Fetch with leader epochs, and the first with topic ids.
 const FETCH_WITH_EPOCHS: i16 = 9;
@@ -61,15 +58,7 @@ pub(crate) struct Fetched {
     pub(crate) records: Bytes,
 }
 
-/// An end of a log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LogBound {
-    Start,
-    LastStable,
-    HighWatermark,
-}
-
-fn unanswered(at: &TopicPartition) -> MirrorError {
+pub(super) fn unanswered(at: &TopicPartition) -> MirrorError {
     MirrorError::NotYet(format!("the source's response omits {at}"))
 }
 
@@ -95,9 +84,10 @@ impl SourceCluster {
         MirrorError::check(answer.error_code, || "fetch".to_owned())?;
         let mut partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
         if answer.responses.is_empty() && answer.throttle_time_ms > 0 {
-            self.wait_for_quota(address, bytes, answer.throttle_time_ms).await?;
+            self.wait_for_quota(address, bytes, answer.throttle_time_ms).await;
         } else if partitions.any(|data| data.records.as_ref().is_some_and(|all| !all.is_empty())) {
             self.fetch_sizes.lock().note_served(address);
+            self.starved.lock().remove(address);
         }
         let mut returned = BTreeMap::new();
         for topic in &answer.responses {
@@ -117,7 +107,7 @@ impl SourceCluster {
         Ok(positions.iter().map(|position| outcome(position).unwrap_or_else(nothing)).collect())
     }
 
-    async fn wait_for_quota(&self, address: &str, bytes: i32, throttle_ms: i32) -> Result<()> {
+    async fn wait_for_quota(&self, address: &str, bytes: i32, throttle_ms: i32) {
         let throttle = Duration::from_millis(throttle_ms.unsigned_abs().into());
         if throttle > LONGEST_THROTTLE {
             // The broker reads nothing from that connection for the whole time.
@@ -125,36 +115,19 @@ impl SourceCluster {
         }
         sleep(throttle.min(LONGEST_THROTTLE)).await;
         if self.fetch_sizes.lock().note_refused(address, bytes, Instant::now()) {
-            return Err(MirrorError::NotYet(format!(
-                "the quota at the source's {address} has let no batch through for a minute: raise \
-                 consumer_byte_rate of the mirror's user there"
-            )));
+            self.starved.lock().insert(address.to_owned());
         }
-        Ok(())
     }
 
-    /// Looks up an end of a partition's log.
-    pub(crate) async fn log_bound(
-        &self,
-        leader: &SourceLeader,
-        at: &TopicPartition,
-        bound: LogBound,
-    ) -> Result<i64> {
-        let partition = ListOffsetsPartition::default()
-            .with_partition_index(at.partition)
-            .with_current_leader_epoch(leader.epoch)
-            .with_timestamp(if bound == LogBound::Start { -2 } else { -1 });
-        let topic = ListOffsetsTopic::default().with_name(topic_name(&at.topic));
-        let request = ListOffsetsRequest::default()
-            .with_replica_id(CONSUMER)
-            .with_isolation_level(i8::from(bound == LogBound::LastStable))
-            .with_topics(vec![topic.with_partitions(vec![partition])]);
-        let answer = self.call(&leader.address, &request, 4..=7).await?;
-        let found = answer.topics.first().and_then(|topic| topic.partitions.first());
-        let found = found.ok_or_else(|| unanswered(at))?;
-        self.drop_if_misdirected(&leader.address, found.error_code);
-        MirrorError::check(found.error_code, || format!("list the offsets of {at}"))?;
-        Some(found.offset).filter(|offset| *offset >= 0).ok_or_else(|| unanswered(at))
+    /// Returns a sentence for each broker whose quota keeps all batches from the mirror.
+    pub(crate) fn quota_problems(&self) -> Vec<String> {
+        let problem = |address| {
+            format!(
+                "the quota at the source's {address} has let no batch through for a minute: raise \
+                 consumer_byte_rate of the mirror's user there"
+            )
+        };
+        self.starved.lock().iter().map(problem).collect()
     }
 
     /// Returns the highest epoch up to this one that the log has, with the offset at which it ends.

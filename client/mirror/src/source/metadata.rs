@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::join_all;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use kafka_protocol::messages::{MetadataRequest, TopicName};
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use waymark_proto::ids::TopicId;
 
@@ -44,6 +45,11 @@ pub(super) fn topic_name(name: &str) -> TopicName {
     TopicName(StrBytes::from_string(name.to_owned()))
 }
 
+pub(super) fn address_of(host: &str, port: i32) -> String {
+    let is_bare_ipv6 = host.contains(':') && !host.starts_with('[');
+    if is_bare_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
 impl SourceTopic {
     /// Fails with the error that the broker has given instead of a description.
     pub(crate) fn check(&self) -> Result<()> {
@@ -78,20 +84,18 @@ impl SourceCluster {
             .with_topics(names.map(|names| names.iter().map(named).collect()))
             .with_allow_auto_topic_creation(false);
         let answer = self.call_any(&request, METADATA_VERSIONS).await?;
-        let mut brokers: BTreeMap<i32, Arc<str>> = BTreeMap::new();
-        for broker in &answer.brokers {
-            let (host, port) = (broker.host.as_str(), broker.port);
-            let is_bare_ipv6 = host.contains(':') && !host.starts_with('[');
-            let address =
-                if is_bare_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-            brokers.insert(broker.node_id.0, address.into());
-        }
-        *self.brokers.lock() = brokers.values().map(ToString::to_string).collect();
-        let topics = answer.topics.iter().map(|topic| described(topic, &brokers));
-        Ok(SourceMetadata {
-            cluster_id: answer.cluster_id.as_deref().unwrap_or_default().to_owned(),
-            topics: topics.map(|topic| (topic.name.clone(), topic)).collect(),
-        })
+        let (metadata, brokers) = read(&answer);
+        *self.brokers.lock() = brokers;
+        Ok(metadata)
+    }
+
+    /// Describes all topics as each broker knows them that answers.
+    pub(crate) async fn metadata_of_each_broker(&self) -> Vec<SourceMetadata> {
+        let request =
+            MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
+        let brokers = self.brokers.lock().clone();
+        let answers = brokers.iter().map(|broker| self.call(broker, &request, METADATA_VERSIONS));
+        join_all(answers).await.iter().flatten().map(|answer| read(answer).0).collect()
     }
 
     /// Describes one topic.
@@ -99,6 +103,19 @@ impl SourceCluster {
         let topic = self.metadata(Some(&[name.to_owned()])).await?.topics.remove(name);
         topic.ok_or_else(|| MirrorError::NotYet(format!("the source did not describe {name}")))
     }
+}
+
+/// Returns the topics, and the addresses of the brokers.
+fn read(answer: &MetadataResponse) -> (SourceMetadata, Vec<String>) {
+    let each =
+        answer.brokers.iter().map(|one| (one.node_id.0, address_of(&one.host, one.port).into()));
+    let brokers: BTreeMap<i32, Arc<str>> = each.collect();
+    let topics = answer.topics.iter().map(|topic| described(topic, &brokers));
+    let metadata = SourceMetadata {
+        cluster_id: answer.cluster_id.as_deref().unwrap_or_default().to_owned(),
+        topics: topics.map(|topic| (topic.name.clone(), topic)).collect(),
+    };
+    (metadata, brokers.values().map(ToString::to_string).collect())
 }
 
 fn described(topic: &MetadataResponseTopic, brokers: &BTreeMap<i32, Arc<str>>) -> SourceTopic {

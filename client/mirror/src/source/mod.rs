@@ -7,10 +7,11 @@
 //! | `pool` | idle connections, and that all lead to one cluster |
 //! | `metadata` | brokers, topics and leaders |
 //! | `fetch_sizes` | fetches that a quota lets through |
-//! | `logs` | fetching, and the bounds of logs and epochs |
+//! | `logs`, `bounds` | fetching, and the ends of epochs; the bounds of logs |
 //! | `groups` | groups and their committed offsets |
 //! | `settings` | the settings and sizes of topics, and ACLs |
 
+mod bounds;
 mod connection;
 mod fetch_sizes;
 mod groups;
@@ -21,9 +22,10 @@ mod pool;
 mod sasl;
 mod settings;
 
+pub(crate) use self::bounds::{LogBound, PartitionOffsets};
 pub(crate) use self::groups::{SourceGroup, SourceOffset};
-pub(crate) use self::logs::{FetchFrom, Fetched, LogBound, SourceFetchLimits};
-pub(crate) use self::metadata::{SourceLeader, SourceTopic};
+pub(crate) use self::logs::{FetchFrom, Fetched, SourceFetchLimits};
+pub(crate) use self::metadata::{SourceLeader, SourceMetadata, SourceTopic};
 pub use self::options::SourceOptions;
 pub(crate) use self::pool::SourceCluster;
 pub(crate) use self::settings::{SourceAcl, SourceSetting};

@@ -1,7 +1,7 @@
 //! The connections to a source's brokers. Each new one must show the cluster id of the first, so
 //! that no record of another cluster at the same address is ever copied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -39,6 +39,8 @@ pub(crate) struct SourceCluster {
     /// The brokers of the last metadata.
     pub(super) brokers: Mutex<Vec<String>>,
     pub(super) fetch_sizes: Mutex<FetchSizes>,
+    /// The brokers whose quota has let no batch through for a minute.
+    pub(super) starved: Mutex<BTreeSet<String>>,
     /// Counts the calls that any broker can answer, so that a stale broker is not asked each time.
     turn: AtomicUsize,
     idle: Mutex<BTreeMap<String, Vec<BrokerConnection>>>,
@@ -53,6 +55,7 @@ impl SourceCluster {
             cluster_id: OnceLock::new(),
             brokers: Mutex::default(),
             fetch_sizes: Mutex::default(),
+            starved: Mutex::default(),
             turn: AtomicUsize::new(0),
             idle: Mutex::default(),
             down: Mutex::default(),

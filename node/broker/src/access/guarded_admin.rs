@@ -8,6 +8,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_macros::async_impl;
+use waymark_node_base::mutants;
 use waymark_node_state::Features;
 use waymark_node_state::access::Operation::{Alter, Delete, Describe, Read};
 use waymark_node_state::access::Resource;
@@ -21,9 +22,9 @@ use super::audit::ChangeInFlight;
 use super::guard::Guard;
 use crate::admin::{
     Admin, ClusterAdmin, Commits, ConfigOperation, EpochEnd, ErasureAdmin, ErasureProgress,
-    FoundOffset, GroupCommit, KeyErasure, NodeState, NodeView, OffsetAdmin, OffsetSpec,
-    PartitionLocation, PartitionStatus, Problem, Programs, ReplicaComparison, StateComparison,
-    Topic, TopicAdmin, WantedOffsets,
+    ErasureScope, FoundOffset, GroupCommit, KeyErasure, NodeState, NodeView, OffsetAdmin,
+    OffsetSpec, PartitionLocation, PartitionStatus, Problem, Programs, ReplicaComparison,
+    StateComparison, Topic, TopicAdmin, WantedOffsets,
 };
 use crate::logs::Isolation;
 
@@ -59,6 +60,7 @@ impl OffsetAdmin for Guard {
         if self.is_audit_topic(at.topic) {
             return Box::pin(self.delete_audit_records(at, before, deadline)).await;
         }
+        self.check_main()?;
         let end = before.map_or_else(|| "its end".to_owned(), |offset| offset.to_string());
         let (topic, partition) = (self.name_of(at.topic), at.partition.0);
         let words = |end: &str| format!("delete the records of {topic}/{partition} below {end}");
@@ -102,6 +104,9 @@ impl OffsetAdmin for Guard {
         deadline: Instant,
     ) -> Result<Commits, Failure> {
         self.check(Read, Resource::group(&commit.group))?;
+        if !mutants::planted!("standby-takes-commit") {
+            self.check_main()?;
+        }
         let denials = self.remove_unreadable(&mut commit.items).await?;
         let is_refused = !denials.is_empty() && (commit.all_or_nothing || commit.items.is_empty());
         let mut commits = if is_refused {
@@ -144,6 +149,7 @@ impl OffsetAdmin for Guard {
         for at in at.as_deref().unwrap_or_default() {
             self.check_id(Read, at.topic).await?;
         }
+        self.check_main()?;
         let what = format!("delete offsets of group {group:?}");
         self.auditing(&what, self.parts().admin.delete_offsets(group, at, actor, deadline)).await
     }
@@ -158,13 +164,17 @@ impl ErasureAdmin for Guard {
     ) -> Result<ErasureProgress, Failure> {
         let at = erasure.at;
         self.check_id(Delete, at.topic).await?;
+        match erasure.scope {
+            ErasureScope::Key(_) => self.check_main()?,
+            ErasureScope::ReplacedBelow(_) => self.check_super_user()?,
+        }
         let what = format!("erase a key in {}/{}", self.name_of(at.topic), at.partition.0);
         let lines = [what.as_str()];
         let in_flight = ChangeInFlight::outside_history(&self.control.audit, &self.caller, &lines);
         let progress = self.parts().admin.erase_key(erasure.clone(), deadline).await;
         in_flight.end_if_failed(&progress);
         if progress.as_ref().is_ok_and(|progress| progress.pending.is_some()) {
-            self.control.audit.began(&self.caller, &what, (erasure.id, &what, &erasure.key));
+            self.control.audit.began(&self.caller, &what, (erasure.id, &what, erasure.scope.key()));
             return progress;
         }
         self.logged(&what, progress)

@@ -99,6 +99,9 @@ impl GroupCoordinator for Guard {
         deadline: Instant,
     ) -> Result<MemberAssignment, Failure> {
         self.check(Read, Resource::group(&update.group))?;
+        if update.leave.is_none() || !update.final_offsets.is_empty() {
+            self.check_main()?;
+        }
         self.check_subscription(&update)?;
         update.token_roles = self.caller.login.roles().clone();
         let denials = self.remove_unreadable(&mut update.final_offsets).await?;
@@ -128,6 +131,7 @@ impl GroupCoordinator for Guard {
         actor: Actor,
     ) -> Result<JoinedGeneration, Failure> {
         self.check(Read, Resource::group(group))?;
+        self.check_main()?;
         self.parts().groups.join_classic(group, join, actor).await
     }
 
@@ -173,6 +177,7 @@ impl GroupCoordinator for Guard {
 
     async fn delete(&self, group: &str, actor: Actor, deadline: Instant) -> Result<(), Failure> {
         self.check(Delete, Resource::group(group))?;
+        self.check_main()?;
         let deleted = self.parts().groups.delete(group, actor, deadline);
         self.auditing(&format!("delete group {group:?}"), deleted).await
     }
@@ -198,6 +203,7 @@ impl GroupCoordinator for Guard {
         deadline: Instant,
     ) -> Result<ResetOutcome, Failure> {
         self.check(Read, Resource::group(group))?;
+        self.check_main()?;
         for reset in &moves {
             self.check_id(Read, reset.at.topic).await?;
         }

@@ -10,7 +10,7 @@ use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{IdempotentWrite, Read, Write};
 use waymark_node_state::access::{Resource, ResourceType};
-use waymark_proto::failure::Failure;
+use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::guard::Guard;
@@ -37,7 +37,15 @@ impl RecordLogs for Guard {
             self.check_hiding(Write, &name)?;
         }
         let share = self.take_share(batch.batch.len())?;
-        let appending = self.parts().logs.append_for(batch, self.caller.login.principal())?;
+        let mut appending = self.parts().logs.append_for(batch, self.caller.login.principal())?;
+        // The partition decides, so that a retry still learns that its batch was stored.
+        if let Some(refusal) = self.role_refusal() {
+            let explain = |failure: Failure| match failure.code {
+                FailureCode::PolicyViolation => refusal,
+                _ => failure,
+            };
+            appending = appending.map(|outcome| outcome.map_err(explain)).boxed();
+        }
         self.note_use(Write, topic);
         let Some(share) = share else { return Ok(appending) };
         Ok(appending.inspect(move |_| drop(share)).boxed())

@@ -91,6 +91,7 @@ impl MirrorAdmin for Guard {
         deadline: Instant,
     ) -> Result<(), Failure> {
         let what = self.check_mirror_change(&request).await?;
+        self.check_importer()?;
         self.logging(&what, self.recording(&what).change_mirror(request, deadline)).await
     }
 
@@ -100,6 +101,7 @@ impl MirrorAdmin for Guard {
         for operation in [Write, Delete, Alter] {
             self.check_id(operation, at.topic).await?;
         }
+        self.check_importer()?;
         let _share = self.take_share(import.batches.iter().map(|batch| batch.len()).sum())?;
         let losses = self.losses_by(&import);
         let lines: Vec<&str> = losses.iter().map(String::as_str).collect();
@@ -119,6 +121,7 @@ impl MirrorAdmin for Guard {
         deadline: Instant,
     ) -> Result<(), Failure> {
         self.check_id(Alter, at.topic).await?;
+        self.check_importer()?;
         self.parts().admin.confirm_verified(at, link, end, deadline).await
     }
 
@@ -142,6 +145,7 @@ impl MirrorAdmin for Guard {
         for item in &import.items {
             self.check_id(Read, item.at.topic).await?;
         }
+        self.check_importer()?;
         let offsets = import.items.iter().map(|item| (item.at, Some(item.offset)));
         let moves = OffsetMoves::new(&import.group, offsets, import.takes_over);
         let importing = self.parts().admin.import_offsets(import, deadline);

@@ -44,6 +44,9 @@ impl Guard {
         deadline: Instant,
     ) -> Result<MemberAssignment, Failure> {
         self.check(Read, Resource::group(&heartbeat.group))?;
+        if heartbeat.step != MembershipStep::Leave {
+            self.check_main()?;
+        }
         if heartbeat.step == MembershipStep::Join {
             for name in heartbeat.subscription.iter().flat_map(|subscription| &subscription.names) {
                 self.check(Read, Resource::topic(name))?;
@@ -62,6 +65,7 @@ impl Guard {
     ) -> Result<FetchedShares, Failure> {
         let group = fetch.member.group.clone();
         self.check(Read, Resource::group(&group))?;
+        self.check_main()?;
         let mut denied = FetchedShares::new();
         for at in fetch.partitions.iter().filter(|_| !mutants::planted!("read-unchecked")) {
             if let Err(denial) = self.check_id(Read, at.topic).await {
@@ -105,6 +109,7 @@ impl Guard {
     ) -> Result<BoxFuture<'static, Result<(), Failure>>, Failure> {
         self.check(Read, Resource::group(&member.group))?;
         self.check_id(Read, at.topic).await?;
+        self.check_main()?;
         self.shares(None)?.acknowledge(member, at, ranges, deadline).await
     }
 
@@ -126,6 +131,7 @@ impl Guard {
     ) -> Result<Vec<RedriveVerdict>, Failure> {
         self.check(Read, Resource::group(group))?;
         self.check_id(Read, at.topic).await?;
+        self.check_main()?;
         let shares = self.shares(None)?;
         let redrive = shares.redrive(group, at, offsets, operation);
         if operation.validate_only {
@@ -161,6 +167,7 @@ impl Guard {
     ) -> Result<Option<String>, Failure> {
         self.check(Read, Resource::group(group))?;
         self.check_id(Read, at.topic).await?;
+        self.check_main()?;
         let shares = self.shares(None)?;
         let given_up = shares.give_up(group, at, offset, operation);
         if operation.validate_only {
@@ -184,6 +191,7 @@ impl Guard {
         for (at, _) in &offsets {
             self.check_id(Read, at.topic).await?;
         }
+        self.check_main()?;
         let shares = self.shares(None)?;
         let moves: Vec<_> = offsets.iter().map(|(at, offset)| (*at, Some(*offset))).collect();
         let asked = self.reset_lines(group, &moves, &[]);
@@ -204,6 +212,7 @@ impl Guard {
         for topic in topics {
             self.check_id(Read, *topic).await?;
         }
+        self.check_main()?;
         let shares = self.shares(None)?;
         let deleted = shares.delete_offsets(group, topics, actor, deadline);
         self.auditing(&format!("delete offsets of group {group:?}"), deleted).await

@@ -84,6 +84,7 @@ impl TopicAdmin for Guard {
         change: ConfigOperation,
     ) -> Result<Topic, Failure> {
         self.check_named(Delete, topic).await?;
+        Box::pin(self.check_deletion(topic, change.deadline)).await?;
         let what = format!("delete topic {}", self.shown(topic));
         self.logging_unless_dry(&what, change, self.recording(&what).delete_topic(topic, change))
             .await

@@ -23,11 +23,13 @@ impl Guard {
 
     async fn check_write(&self, topic: TopicId) -> Result<(), Failure> {
         self.check_not_audit(topic)?;
-        self.check_id(Write, topic).await
+        self.check_id(Write, topic).await?;
+        self.check_main()
     }
 
     async fn check_commit(&self, commit: &CommitOffsets) -> Result<(), Failure> {
         self.check(Read, Resource::group(&commit.group))?;
+        self.check_main()?;
         for item in &commit.items {
             self.check_id(Read, item.at.topic).await?;
         }
@@ -61,6 +63,7 @@ impl TransactionAdmin for Guard {
         deadline: Instant,
     ) -> Result<ProducerIdAndEpoch, Failure> {
         self.check_writer(&request.id)?;
+        self.check_main()?;
         self.parts().admin.init_transactions(request, deadline).await
     }
 
@@ -73,6 +76,7 @@ impl TransactionAdmin for Guard {
     ) -> Result<u64, Failure> {
         self.check_writer(&producer.id)?;
         group.map_or(Ok(()), |group| self.check(Read, Resource::group(group)))?;
+        self.check_main()?;
         for at in partitions {
             self.check_write(at.topic).await?;
         }

@@ -3,6 +3,7 @@
 use tokio::time::Instant;
 use waymark_macros::boxed;
 use waymark_node_config::AuthMode;
+use waymark_node_state::access::OldPasswordChange;
 use waymark_node_state::access::Operation::{Alter, AlterConfigs, Describe, DescribeConfigs};
 use waymark_node_state::access::{
     AccessChange, AccessState, Acl, Operation, Principals, QuotaEntity, Rates, Resource,
@@ -188,8 +189,12 @@ impl Guard {
             AccessChange::User { name, .. } => {
                 require(is_user_name(name), NAME_RULE)?;
                 self.refuse_old_login(name)?;
+                self.check_password_change(name)?;
             }
-            AccessChange::OldPassword(_) | AccessChange::Certificate(_) => {}
+            AccessChange::OldPassword(
+                OldPasswordChange::Keep { name, .. } | OldPasswordChange::End { name, .. },
+            ) => self.check_password_change(name)?,
+            AccessChange::Certificate(_) => {}
             AccessChange::Limit { prefix, limit } => super::tenant_limits::check(prefix, *limit)?,
             AccessChange::Allowances(change) => super::guarded_allowances::check(change)?,
             AccessChange::Quota { entity, .. } => check_quota(entity)?,

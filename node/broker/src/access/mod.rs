@@ -40,6 +40,7 @@ mod guarded_mirror;
 mod guarded_nodes;
 mod guarded_schemas;
 mod guarded_shares;
+mod guarded_standby;
 mod guarded_topics;
 mod guarded_transactions;
 mod imported_keys;

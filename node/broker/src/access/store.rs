@@ -18,6 +18,7 @@ use crate::Broker;
 use crate::admin::Admin;
 use crate::schemas::Schemas;
 use crate::share::ShareGroups;
+use crate::standby::{PairRole, Standby};
 
 /// What access control needs of a broker besides the calls that it guards.
 #[async_trait]
@@ -84,6 +85,16 @@ pub trait AccessStore: Debug + Send + Sync + 'static {
     fn shares(&self, _record: Option<AuditRecord>) -> Option<ShareGroups> {
         None
     }
+
+    /// Returns the cluster's role in the local catalog, if it is in a pair.
+    fn pair_role(&self) -> Option<PairRole> {
+        None
+    }
+
+    /// Returns the broker's part in a pair. A change leaves the record in the history.
+    fn standby(&self, _record: Option<AuditRecord>) -> Option<Standby> {
+        None
+    }
 }
 
 #[async_impl]
@@ -137,6 +148,14 @@ impl AccessStore for Broker {
 
     fn schemas(&self, record: Option<AuditRecord>) -> Option<Schemas> {
         Some(Schemas(Self { core: Arc::clone(&self.core), audit: record.map(Arc::new) }))
+    }
+
+    fn pair_role(&self) -> Option<PairRole> {
+        crate::standby::role(&self.core)
+    }
+
+    fn standby(&self, record: Option<AuditRecord>) -> Option<Standby> {
+        Some(Standby(Self { core: Arc::clone(&self.core), audit: record.map(Arc::new) }))
     }
 
     fn audit_writer(&self) -> Option<AuditWriter> {

@@ -15,8 +15,28 @@ pub struct KeyErasure {
     pub id: u64,
     /// The partition.
     pub at: TopicPartition,
-    /// The key.
-    pub key: Bytes,
+    /// What it removes.
+    pub scope: ErasureScope,
+}
+
+/// What an erasure removes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ErasureScope {
+    /// All values of this key.
+    Key(Bytes),
+    /// All values that a record below this offset replaces. A standby does not learn the key.
+    ReplacedBelow(i64),
+}
+
+impl ErasureScope {
+    /// Returns the key, or no bytes.
+    #[must_use]
+    pub fn key(&self) -> &[u8] {
+        match self {
+            Self::Key(key) => key,
+            Self::ReplacedBelow(_) => &[],
+        }
+    }
 }
 
 /// How far the erasure of a key has come in a partition's log.

@@ -17,7 +17,7 @@ mod whole;
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
 
-pub use self::erasure::{ErasureAdmin, ErasureProgress, KeyErasure};
+pub use self::erasure::{ErasureAdmin, ErasureProgress, ErasureScope, KeyErasure};
 use async_trait::async_trait;
 use tokio::sync::watch;
 use tokio::time::Instant;

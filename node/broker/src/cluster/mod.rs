@@ -141,6 +141,7 @@ impl ClusterAdmin for Broker {
     async fn notes(&self) -> Vec<Problem> {
         let mut notes = self.core.notes();
         notes.extend(crate::mirror::health_notes(self).await);
+        notes.extend(crate::standby::health_notes(self));
         notes
     }
 

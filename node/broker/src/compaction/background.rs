@@ -53,6 +53,10 @@ pub(crate) async fn run(broker: &Broker) {
 
 fn led_partitions(core: &BrokerCore) -> BTreeMap<TopicPartition, Shard> {
     let mut led = BTreeMap::new();
+    // A fenced cluster may have the only copy of a record, until a rejoin has saved it.
+    if crate::standby::role(core) == Some(crate::standby::PairRole::Fenced) {
+        return led;
+    }
     for shard in core.led_shards() {
         shard.read(|state| {
             let compacted = state.partitions().filter(|it| it.1.settings.compaction.is_some());

@@ -9,7 +9,7 @@ use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
 
 use super::scan::LONGEST_KEY;
 use crate::Broker;
-use crate::admin::{ErasureAdmin, ErasureProgress, KeyErasure, NodePhase};
+use crate::admin::{ErasureAdmin, ErasureProgress, ErasureScope, KeyErasure, NodePhase};
 use crate::refusal::{failure, not_open, unproposed};
 
 #[async_impl]
@@ -19,7 +19,7 @@ impl ErasureAdmin for Broker {
         erasure: KeyErasure,
         deadline: Instant,
     ) -> Result<ErasureProgress, Failure> {
-        if erasure.key.len() > LONGEST_KEY {
+        if erasure.scope.key().len() > LONGEST_KEY {
             let why = format!("compaction removes no key of more than {LONGEST_KEY} bytes");
             return Err(failure(FailureCode::InvalidArgument, why));
         }
@@ -35,7 +35,14 @@ impl ErasureAdmin for Broker {
         });
         let (topic, creator) = found.ok().flatten().unwrap_or_default();
         let lease = self.core.allowances.erasure(&topic, &creator);
-        self.core.erasures.await_outcome(erasure, lease, deadline).await
+        let (topic, has_key) = (erasure.at.topic, matches!(erasure.scope, ErasureScope::Key(_)));
+        let progress = self.core.erasures.await_outcome(erasure, lease, deadline).await?;
+        if has_key && progress.pending.is_none() {
+            // The wait may have taken the whole time.
+            let deadline = deadline.max(Instant::now() + crate::retention::PROPOSAL_TIME);
+            crate::standby::note_erasure(&self.core, topic, deadline).await?;
+        }
+        Ok(progress)
     }
 
     async fn erase_files(

@@ -19,7 +19,7 @@ use waymark_proto::ids::TopicPartition;
 
 use super::pass::{DatedBatch, Pass, PassError};
 use super::plan::{CompactedLog, Limit};
-use crate::admin::{ErasureProgress, KeyErasure};
+use crate::admin::{ErasureProgress, ErasureScope, KeyErasure};
 use crate::logs::Append;
 use crate::old_versions;
 use crate::refusal::failure;
@@ -76,8 +76,11 @@ impl Erasures {
         }
         let (outcome, receiver) = watch::channel(None);
         // A slice would keep the caller's whole message alive.
-        let key = Bytes::copy_from_slice(&erasure.key);
-        queue.push_back((KeyErasure { key, ..*erasure }, outcome, lease));
+        let mut erasure = erasure.clone();
+        if let ErasureScope::Key(key) = &mut erasure.scope {
+            *key = Bytes::copy_from_slice(key);
+        }
+        queue.push_back((erasure, outcome, lease));
         self.arrived.notify_one();
         Ok(receiver)
     }
@@ -104,7 +107,7 @@ pub(super) async fn run_waiting(broker: &Broker) {
         progress.pending = match broker.core.serving_partition(erasure.at) {
             Ok(shard) => {
                 let mut pass = Pass::new(&broker.core, &shard, erasure.at);
-                let attempt = erase(broker, &mut pass, &erasure.key, &mut progress).await;
+                let attempt = erase(broker, &mut pass, &erasure.scope, &mut progress).await;
                 attempt.unwrap_or_else(|error| Some(error.to_string()))
             }
             Err(failure) => Some(failure.to_string()),
@@ -162,11 +165,24 @@ async fn find(pass: &Pass<'_>, log: &CompactedLog, key: &Bytes) -> Result<Found,
 async fn erase(
     broker: &Broker,
     pass: &mut Pass<'_>,
-    key: &Bytes,
+    scope: &ErasureScope,
     progress: &mut ErasureProgress,
 ) -> Result<Option<String>, PassError> {
     let turn = pass.turn().await?;
-    let pending = erase_from_log(broker, pass, key, &mut progress.tombstone).await?;
+    // A deposed leader may lack the newest values.
+    let confirmed = pass.shard.read_barrier(Instant::now() + PROPOSAL_TIME).await;
+    confirmed.map_err(|_| PassError::Interrupted)?;
+    let pending = match scope {
+        ErasureScope::Key(key) => {
+            erase_from_log(broker, pass, key, &mut progress.tombstone).await?
+        }
+        ErasureScope::ReplacedBelow(below) => {
+            let log = pass.log()?;
+            let is_empty =
+                log.log_start >= log.last_stable_offset && !log.compaction.is_rewriting();
+            if is_empty { None } else { compact_below(pass, *below).await? }
+        }
+    };
     let is_tiered = pass.log()?.bundle_limits.is_some();
     if pending.is_some() || !is_tiered || mutants::planted!("erase-skips-sweep") {
         return Ok(pending);
@@ -194,9 +210,6 @@ async fn erase_from_log(
     key: &Bytes,
     tombstone: &mut Option<i64>,
 ) -> Result<Option<String>, PassError> {
-    // A deposed leader may lack the newest values.
-    let confirmed = pass.shard.read_barrier(Instant::now() + PROPOSAL_TIME).await;
-    confirmed.map_err(|_| PassError::Interrupted)?;
     let log = pass.log()?;
     let found = find(pass, &log, key).await?;
     *tombstone = found.tombstone.filter(|offset| Some(*offset) > found.value);
@@ -209,16 +222,23 @@ async fn erase_from_log(
     // The rewrite that an earlier leader left behind may have a value that the log has lost since.
     if found.value.is_some() || log.compaction.is_rewriting() {
         let below = found.value.map_or(0, |value| tombstone.unwrap_or(value) + 1);
-        pass.propose(CompactionStep::SealSegment { below }).await?;
-        let (log, limit) = pass.cleanable().await?;
-        if log.end() < below {
-            return Ok(Some(describe(limit, &log, below)));
+        if let Some(pending) = compact_below(pass, below).await? {
+            return Ok(Some(pending));
         }
-        pass.run(&log).await?;
     }
     let unreadable =
         |offset| format!("the batch at offset {offset} does not decode, and may have it");
     Ok(found.unreadable.map(unreadable))
+}
+
+/// Runs a pass over all records below an offset, or returns what keeps it from them.
+async fn compact_below(pass: &mut Pass<'_>, below: i64) -> Result<Option<String>, PassError> {
+    pass.propose(CompactionStep::SealSegment { below }).await?;
+    let (log, limit) = pass.cleanable().await?;
+    if log.end() < below {
+        return Ok(Some(describe(limit, &log, below)));
+    }
+    pass.run(&log).await.map(|_| None)
 }
 
 fn describe(limit: Limit, log: &CompactedLog, below: i64) -> String {

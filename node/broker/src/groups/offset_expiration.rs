@@ -16,7 +16,9 @@ impl BrokerCore {
     /// postponed while clocks disagree (S18).
     pub(super) async fn expire_offsets(&self, shard: &Shard) {
         let Some(now_ms) = self.agreed_clock() else { return };
-        let retention = self.options.offset_retention();
+        // The offsets of a standby go only when those of the main cluster do.
+        let retention =
+            self.options.offset_retention().filter(|_| !crate::standby::is_passive(self));
         let retention =
             retention.filter(|_| !waymark_node_base::mutants::planted!("offsets-never-expire"));
         let retention = retention.map(|retention| Retention {

@@ -5,6 +5,7 @@ use tokio::time::Instant;
 use waymark_node_consensus::Shard;
 use waymark_node_state::catalog::{Catalog, TopicEntry};
 use waymark_node_state::mirror::{Import, ImportOffsets, MirrorEntry, MirrorRefusal};
+use waymark_node_state::standby::PairRole;
 use waymark_node_state::{Command, Refusal, Reply};
 use waymark_proto::batch::header::ReceivedBatch;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -13,6 +14,7 @@ use super::of_mirror;
 use crate::BrokerCore;
 use crate::refusal::{failure, not_open, refused, unexpected};
 use crate::routing::moved_coordinator;
+use crate::share::start_offsets;
 
 /// Bytes that count as waiting for the disks until this is dropped.
 struct Admitted<'a> {
@@ -81,18 +83,54 @@ fn check_batches(import: &Import) -> Result<(u64, u64), Failure> {
 
 pub(super) async fn import_offsets(
     core: &BrokerCore,
-    mut import: ImportOffsets,
+    import: ImportOffsets,
     deadline: Instant,
 ) -> Result<Vec<bool>, Failure> {
     let shard = core.coordinating(&import.group)?;
-    if core.catalog(|catalog| check_topics(catalog, &import))?.is_err() {
+    let may_replace = crate::standby::role(core) == Some(PairRole::Standby);
+    let import = admitted(core, &shard, import, may_replace, deadline).await?;
+    propose_offsets(core, &shard, MirrorEntry::ImportOffsets(import), deadline).await
+}
+
+/// Whoever may import start offsets may also reset them, so it may replace local ones.
+pub(crate) async fn import_starts(
+    core: &BrokerCore,
+    import: ImportOffsets,
+    deadline: Instant,
+) -> Result<Vec<bool>, Failure> {
+    let group = import.group.clone();
+    let shard = core.coordinating(&group)?;
+    let entry = MirrorEntry::ImportStarts(admitted(core, &shard, import, true, deadline).await?);
+    let proposal = propose_offsets(core, &shard, entry, deadline);
+    start_offsets::change_unrefreshed(core, &shard, &group, deadline, proposal).await
+}
+
+/// With `may_replace`, the import may take over local offsets in mirror topics. The catalog must
+/// then be the newest: the process may have read an offset that was committed after a promotion.
+async fn admitted(
+    core: &BrokerCore,
+    shard: &Shard,
+    mut import: ImportOffsets,
+    may_replace: bool,
+    deadline: Instant,
+) -> Result<ImportOffsets, Failure> {
+    let check = |catalog: &Catalog| check_topics(catalog, &import, may_replace);
+    if (may_replace && import.takes_over) || core.catalog(check)?.is_err() {
         core.catalog_barrier(deadline).await?;
-        core.catalog(|catalog| check_topics(catalog, &import))??;
+        core.catalog(check)??;
     }
     import.time_ms = core.env.clock.now_ms();
-    admit_offsets(core, &shard, &import)?;
-    let reply = propose(core, &shard, MirrorEntry::ImportOffsets(import), deadline).await;
-    match reply.map_err(moved_coordinator)? {
+    admit_offsets(core, shard, &import)?;
+    Ok(import)
+}
+
+async fn propose_offsets(
+    core: &BrokerCore,
+    shard: &Shard,
+    entry: MirrorEntry,
+    deadline: Instant,
+) -> Result<Vec<bool>, Failure> {
+    match propose(core, shard, entry, deadline).await.map_err(moved_coordinator)? {
         Reply::Committed(verdicts) => Ok(verdicts.iter().map(Result::is_ok).collect()),
         _ => Err(unexpected()),
     }
@@ -104,10 +142,16 @@ fn admit_offsets(core: &BrokerCore, shard: &Shard, import: &ImportOffsets) -> Re
 }
 
 /// A group's shard knows no topic, so the catalog says here whose offsets may be imported.
-fn check_topics(catalog: &Catalog, import: &ImportOffsets) -> Result<(), Failure> {
+fn check_topics(
+    catalog: &Catalog,
+    import: &ImportOffsets,
+    may_replace: bool,
+) -> Result<(), Failure> {
     let is_importable = |topic: &TopicEntry| match topic.mirror_link() {
-        Some(_) => !import.takes_over,
-        None => import.takes_over && topic.config.is_read_only,
+        Some(_) => may_replace || !import.takes_over,
+        None => {
+            import.takes_over && topic.config.is_read_only && catalog.pairing().role().is_none()
+        }
     };
     for item in &import.items {
         let topic = catalog.topic(item.at.topic).ok_or(Refusal::NoTopic(item.at.topic));

@@ -17,6 +17,7 @@ use waymark_node_state::{PartitionRole, ShardState};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{TopicId, TopicPartition};
 
+pub(crate) use self::imports::import_starts;
 pub use self::status::MirrorLag;
 pub(crate) use self::status::health_notes;
 use crate::Broker;

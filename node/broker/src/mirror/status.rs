@@ -61,8 +61,10 @@ pub(super) async fn describe(
     let mut described: Vec<DescribedMirror> = core.catalog(|catalog| listed(catalog, topics))?;
     let is_promoted =
         |topic: &DescribedMirror| topic.mirror.as_ref().is_some_and(|mirror| mirror.is_promoted);
+    let is_passive = crate::standby::is_passive(core);
     let may_be_fenced = |topic: &&DescribedMirror| {
         !is_promoted(topic)
+            || is_passive
             || topic.topic.configs.contains_key(waymark_proto::mirror::READ_ONLY_KEY)
     };
     let ids: Vec<TopicId> =

@@ -112,6 +112,17 @@ pub(crate) async fn change<T>(
     change: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     Box::pin(refresh(core, shard, group, deadline)).await;
+    change_unrefreshed(core, shard, group, deadline, change).await
+}
+
+/// Like [`change`], for a change that names the start offsets which it expects.
+pub(crate) async fn change_unrefreshed<T>(
+    core: &BrokerCore,
+    shard: &Shard,
+    group: &str,
+    deadline: Instant,
+    change: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
     let before = committed_starts(shard, group);
     let changed = change.await?;
     let after = committed_starts(shard, group);

@@ -198,7 +198,11 @@ async fn data_that_passes_as_tombstones_is_caught() {
 #[tokio::test(start_paused = true)]
 async fn a_key_of_any_size_can_be_erased() {
     let fixture = full_with_policy("compact").await;
-    let erasure = KeyErasure { id: 1, at: at(0), key: vec![b'k'; 5_000].into() };
+    let erasure = KeyErasure {
+        id: 1,
+        at: at(0),
+        scope: crate::admin::ErasureScope::Key(vec![b'k'; 5_000].into()),
+    };
     let progress = fixture.broker.erase_key(erasure, deadline() + 9 * PATIENCE).await.unwrap();
     assert_eq!(progress.pending, None);
     assert_eq!(fixture.broker.marks(at(0)).unwrap().high_watermark, 2);

@@ -87,7 +87,8 @@ impl BrokerFixture {
     }
 
     async fn erase(&self, key: &'static str) -> (Option<i64>, String) {
-        let erasure = KeyErasure { id: 1, at: at(0), key: key.into() };
+        let erasure =
+            KeyErasure { id: 1, at: at(0), scope: crate::admin::ErasureScope::Key(key.into()) };
         let progress = self.broker.erase_key(erasure, Instant::now() + 9 * INTERVAL).await.unwrap();
         (progress.tombstone, progress.pending.unwrap_or_default())
     }

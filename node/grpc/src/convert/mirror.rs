@@ -53,7 +53,7 @@ fn copied_config(config: v1::ConfigValue) -> Result<(String, String), Failure> {
     Ok((config.key, config.value.ok_or_else(|| missing("configs: a value"))?))
 }
 
-fn source(given: Option<v1::MirrorSource>) -> Result<MirrorSource, Failure> {
+pub(super) fn source(given: Option<v1::MirrorSource>) -> Result<MirrorSource, Failure> {
     let given = given.ok_or_else(|| missing("source"))?;
     if given.mirror_name.len() > MAX_NAME {
         return Err(invalid("source.mirror_name", "at most 255 bytes"));

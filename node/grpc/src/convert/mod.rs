@@ -15,6 +15,7 @@ pub(super) mod offsets;
 pub(super) mod produce;
 pub(super) mod records;
 pub(super) mod shares;
+pub(super) mod standby;
 pub(super) mod topics;
 pub(super) mod upgrade;
 

@@ -13,6 +13,7 @@
 //! | `apps` | the streams and HTTP calls of applications |
 //! | `security` | certificates, logins, denials, quotas |
 //! | `tenants` | the limits of tenants, and their use |
+//! | `standby` | the cluster's role in its pair, and the reports of mirrors |
 //! | `groups` | consumer groups coordinated here: lag, members |
 //! | `transactions` | transactions coordinated here |
 //! | `storage` | journal, segments, checkpoints |
@@ -37,6 +38,7 @@ mod raft;
 mod requests;
 mod scrape;
 mod security;
+mod standby;
 mod storage;
 mod tenants;
 #[cfg(test)]
@@ -91,7 +93,7 @@ pub(super) struct Sources {
 type FamilyGroup = fn(&Scrape, &mut MetricsPage<'_>) -> fmt::Result;
 
 /// The family groups, in output order.
-const GROUPS: [FamilyGroup; 12] = [
+const GROUPS: [FamilyGroup; 13] = [
     process::write,
     partitions::write,
     requests::write,
@@ -99,6 +101,7 @@ const GROUPS: [FamilyGroup; 12] = [
     apps::write,
     security::write,
     tenants::write,
+    standby::write,
     groups::write,
     transactions::write,
     storage::write,

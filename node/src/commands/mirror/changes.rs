@@ -8,14 +8,16 @@ use waymark_client::{MirrorState, MirrorTopic, TopicPartition};
 use waymark_mirror::{Promotion, force_promotion, mirror_topics};
 
 use super::settings::{FileArgument, SourceArguments};
-use super::{Invocation, Printed, failure, lines};
+use super::{Invocation, Printed, failure, lines, waiting_notes};
 
-/// The time between two notes on what a promotion waits for.
-const NOTE_INTERVAL: Duration = Duration::from_secs(3);
 const PLANNED_SCOPE: &str =
     "Not checked: schemas, users, ACLs, and groups that the mirror does not select or may not see.";
 const FORCED_SCOPE: &str =
     "Not checked: committed offsets, share groups, transactions, schemas, users and ACLs.";
+const OFFSETS_AHEAD: &str = "A program that reads one topic and writes another may have committed \
+    input whose output was not copied. Before it starts, rewind its group with `waymark group \
+    undo` to before the lag.";
+const STATUS_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct PromoteArguments {
@@ -64,6 +66,7 @@ fn partition(text: &str) -> Result<TopicPartition, String> {
 }
 
 pub(super) async fn promote(given: &PromoteArguments, invocation: &Invocation<'_>) -> Printed {
+    given.source.file.refuse_pair("standby switch` or `failover")?;
     let printed = match given.force {
         true => promote_by_force(given, invocation).await?,
         false => promote_as_planned(given, invocation).await?,
@@ -84,10 +87,17 @@ async fn promote_by_force(given: &PromoteArguments, invocation: &Invocation<'_>)
         true => mirror_topics(&admin, &selection, mirror.as_deref()).await.map_err(failure)?,
         false => given.names.clone(),
     };
+    // A disaster must not wait for every coordinator.
+    let status = tokio::time::timeout(STATUS_TIME, admin.mirror_status()).await;
+    let status = status.ok().and_then(Result::ok).unwrap_or_default();
     let last = force_promotion(&admin, &names).await.map_err(failure)?;
-    let result = json!({ "promoted": newly_promoted(&last), "last_known": last });
-    let scope = newly_promoted(&last).first().map(|_| FORCED_SCOPE.to_owned());
-    Ok((Exit::Done, result, lines(last.iter().map(forced).chain(scope))))
+    let promoted = newly_promoted(&last);
+    let mut warnings = [status.problems, status.notes].concat();
+    warnings.extend(status.offsets_age_ms.is_none().then(|| OFFSETS_AHEAD.to_owned()));
+    warnings.retain(|_| !promoted.is_empty());
+    let result = json!({ "promoted": promoted, "last_known": last, "warnings": warnings });
+    let scope = promoted.first().map(|_| FORCED_SCOPE.to_owned());
+    Ok((Exit::Done, result, lines(last.iter().map(forced).chain(warnings).chain(scope))))
 }
 
 async fn promote_as_planned(given: &PromoteArguments, invocation: &Invocation<'_>) -> Printed {
@@ -96,16 +106,9 @@ async fn promote_as_planned(given: &PromoteArguments, invocation: &Invocation<'_
         true => mirror.promotable_topics().await.map_err(failure)?,
         false => given.names.clone(),
     };
-    let mut noted: Option<tokio::time::Instant> = None;
-    let waiting = |why: &str| {
-        if noted.is_none_or(|at| at.elapsed() >= NOTE_INTERVAL) {
-            noted = Some(tokio::time::Instant::now());
-            print_note!("waiting: {}", waymark_proto::printable::printable(why));
-        }
-    };
     let wait = given.wait.min(Duration::from_secs(u32::MAX.into()));
     let Promotion { topics, grown, unchecked, .. } =
-        mirror.promote(&names, wait, waiting).await.map_err(failure)?;
+        mirror.promote(&names, wait, waiting_notes()).await.map_err(failure)?;
     let promoted = newly_promoted(&topics);
     let start = "Start the producers here, and take their right to write at the source.";
     let closing = if !grown.is_empty() {
@@ -169,6 +172,7 @@ fn forced(topic: &MirrorTopic) -> String {
 }
 
 pub(super) async fn adopt(given: &AdoptArguments, invocation: &Invocation<'_>) -> Printed {
+    given.source.file.refuse_pair("standby rejoin")?;
     let mirror = given.source.connect(invocation).await?;
     let (mut adopted, mut refused, mut text) = (Vec::new(), Vec::new(), Vec::new());
     for name in &given.names {

@@ -1,5 +1,7 @@
 //! `mirror verify` and `acls`: what differs between the two clusters.
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 use waymark_client::Acl;
 use waymark_client::cli::{Exit, HostCommand};
@@ -55,17 +57,24 @@ pub(super) async fn verify(given: &VerifyArguments, invocation: &Invocation<'_>)
         let all = topic.differences.iter().chain(&topic.unchecked);
         all.map(|sentence| format!("topic {}: {sentence}", topic.name))
     });
-    let text = blocks([table, lines(differences)]);
+    let groups = mirror.unverified_groups().await.map_err(failure)?;
+    let status = given.source.file.connect(invocation).await?.admin().mirror_status().await?;
+    let warnings = BTreeSet::from_iter(groups.iter().cloned().chain(status.notes));
+    let text = blocks([table, lines(differences), lines(warnings.iter().cloned())]);
     let exit = if is_identical { Exit::Done } else { Exit::Different };
-    let is_complete = topics.iter().all(VerifiedTopic::is_complete);
+    let is_complete = topics.iter().all(VerifiedTopic::is_complete) && groups.is_empty();
     Ok((
         exit,
-        json!({ "identical": is_identical, "complete": is_complete, "topics": topics }),
+        json!({ "identical": is_identical, "complete": is_complete, "topics": topics, "warnings": warnings }),
         text,
     ))
 }
 
 pub(super) async fn acls(given: &AclsArguments, invocation: &Invocation<'_>) -> Printed {
+    given
+        .source
+        .file
+        .refuse_pair("mirror run`, which copies all rights, and `waymark standby check")?;
     let mirror = given.source.connect(invocation).await?;
     let plan = mirror.plan_acls(&given.keep).await.map_err(failure)?;
     if given.apply {

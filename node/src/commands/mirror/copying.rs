@@ -1,8 +1,8 @@
 //! `mirror run`: copies until it is stopped, or lists what it would copy.
 
 use indicatif::HumanBytes;
-use waymark_client::cli::{Exit, HostCommand, OutputFormat};
-use waymark_mirror::{DryRun, PlannedAction, PlannedTopic};
+use waymark_client::cli::{Exit, Failure, HostCommand, OutputFormat};
+use waymark_mirror::{DryRun, MirrorOptions, PlannedAction, PlannedTopic};
 use waymark_node::config::{LogSection, Size};
 
 use super::super::telemetry;
@@ -28,21 +28,33 @@ pub(in crate::commands) struct RunArguments {
 }
 
 pub(super) async fn run(given: &RunArguments, invocation: &Invocation<'_>) -> Printed {
-    let connected = given.source.connect_with(invocation, |options| {
+    let adjust = |options: &mut MirrorOptions| {
         options.bytes_per_second = given.rate.map(|rate| rate.0).or(options.bytes_per_second);
         options.replication_factor = given.replication_factor.or(options.replication_factor);
-    });
-    let mirror = connected.await?;
-    if given.dry_run {
-        let plan = mirror.dry_run().await.map_err(failure)?;
-        return Ok((Exit::Done, json_of(&plan), plan_text(&plan)));
+    };
+    match given.source.pair(invocation, adjust)?.filter(|_| !given.dry_run) {
+        Some(pair) => {
+            start_log(given, invocation)?;
+            pair.run().await;
+        }
+        None => {
+            let mirror = given.source.connect_with(invocation, adjust).await?;
+            if given.dry_run {
+                let plan = mirror.dry_run().await.map_err(failure)?;
+                return Ok((Exit::Done, json_of(&plan), plan_text(&plan)));
+            }
+            start_log(given, invocation)?;
+            mirror.run().await;
+        }
     }
+    Err(HostCommand::failure(Exit::Refused, "the mirror has ended".to_owned()))
+}
+
+fn start_log(given: &RunArguments, invocation: &Invocation<'_>) -> Result<(), Failure> {
     let is_json = HostCommand::settings(invocation.matches).0 == OutputFormat::Json;
     let format = if is_json { "json" } else { "text" }.to_owned();
     let log = LogSection { level: given.log_level.clone(), format };
-    telemetry::start(&log).map_err(|error| HostCommand::unusable(error.to_string()))?;
-    mirror.run().await;
-    Err(HostCommand::failure(Exit::Refused, "the mirror has ended".to_owned()))
+    telemetry::start(&log).map(drop).map_err(|error| HostCommand::unusable(error.to_string()))
 }
 
 fn plan_text(plan: &DryRun) -> String {
@@ -91,7 +103,7 @@ fn plan_text(plan: &DryRun) -> String {
     });
     let of_acls = plan.acls.iter().flat_map(|acls| acls.notes.iter().cloned());
     let of_shares = plan.share_groups.iter().map(|group| {
-        format!("share group {group:?}: not copied: let it finish at the source, and give it its settings and its start here")
+        format!("share group {group:?}: not copied: set consistent_offsets = true, or let it finish at the source")
     });
     let notes =
         blocked.chain(omitted).chain(of_shares).chain(of_acls).chain(plan.unknown.iter().cloned());

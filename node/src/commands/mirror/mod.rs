@@ -11,16 +11,20 @@
 mod changes;
 mod comparisons;
 mod copying;
-mod settings;
+pub(super) mod settings;
 mod status;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{ArgMatches, Command, Subcommand};
 use waymark_client::cli::{EXIT_CODES, Exit, Failure, HostCommand};
 use waymark_mirror::MirrorError;
 
 use super::results::{Printed, blocks, lines};
+
+/// The time between two notes on what a command waits for.
+const NOTE_INTERVAL: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Subcommand)]
 pub(super) enum MirrorCommand {
@@ -55,9 +59,9 @@ pub(super) enum MirrorCommand {
 }
 
 /// The environment of a command.
-struct Invocation<'a> {
-    host: &'a HostCommand,
-    matches: &'a ArgMatches,
+pub(super) struct Invocation<'a> {
+    pub(super) host: &'a HostCommand,
+    pub(super) matches: &'a ArgMatches,
 }
 
 /// Gives the command the options that all client commands share.
@@ -80,17 +84,35 @@ pub(super) fn run(command: &MirrorCommand, matches: &ArgMatches) -> ExitCode {
     })
 }
 
-fn failure(error: MirrorError) -> Failure {
-    let exit = match error {
-        MirrorError::Destination(error) => return error.into(),
-        MirrorError::Partial { done, cause } => return failure(*cause).after(Some(done)),
-        MirrorError::Unreachable { .. } => Exit::Unreachable,
-        MirrorError::Unusable(_) => Exit::Unusable,
-        _ => Exit::Refused,
-    };
-    HostCommand::failure(exit, error.to_string())
+pub(super) fn failure(error: MirrorError) -> Failure {
+    match error {
+        MirrorError::Destination(error) | MirrorError::Cluster(error) => error.into(),
+        MirrorError::Partial { done, cause } => failure(*cause).after(Some(done)),
+        other => HostCommand::failure(exit_of(&other), other.to_string()),
+    }
 }
 
-fn json_of(value: &impl serde::Serialize) -> serde_json::Value {
+fn exit_of(error: &MirrorError) -> Exit {
+    match error {
+        MirrorError::At { cause, .. } => exit_of(cause),
+        MirrorError::Cluster(_) if error.may_pass() => Exit::Unreachable,
+        MirrorError::Unreachable { .. } | MirrorError::Silent => Exit::Unreachable,
+        MirrorError::Unusable(_) => Exit::Unusable,
+        _ => Exit::Refused,
+    }
+}
+
+/// Returns a function that notes what a command waits for, but only now and then.
+pub(super) fn waiting_notes() -> impl FnMut(&str) {
+    let mut noted: Option<tokio::time::Instant> = None;
+    move |why| {
+        if noted.is_none_or(|at| at.elapsed() >= NOTE_INTERVAL) {
+            noted = Some(tokio::time::Instant::now());
+            print_note!("waiting: {}", waymark_proto::printable::printable(why));
+        }
+    }
+}
+
+pub(super) fn json_of(value: &impl serde::Serialize) -> serde_json::Value {
     serde_json::to_value(value).unwrap_or_default()
 }

@@ -4,27 +4,30 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Deserialize;
-use waymark_client::Client;
-use waymark_client::cli::{Failure, HostCommand, read_text_file};
-use waymark_mirror::{Mirror, MirrorOptions, Selection, SourceOptions};
+use waymark_client::cli::{Exit, Failure, HostCommand, read_text_file};
+use waymark_client::{Client, ClientConfig};
+use waymark_mirror::{ClusterPair, Mirror, MirrorOptions, PairedCluster, Selection, SourceOptions};
 use waymark_node::config::Size;
 use waymark_proto::local_path::url_refusal;
 
 use super::{Invocation, failure};
 
+const LONGEST_CLUSTER_NAME: usize = 64;
+
 /// The flag of the commands that need only this cluster.
 #[derive(Debug, Clone, Default, clap::Args)]
-pub(super) struct FileArgument {
-    /// The mirror's settings, in TOML; docs/move-from-kafka.md lists them
+pub(in crate::commands) struct FileArgument {
+    /// The mirror's settings, in TOML; docs/move-from-kafka.md and docs/standby.md list them
     #[arg(long, value_name = "FILE", env = "WAYMARK_MIRROR_CONFIG")]
     config: Option<PathBuf>,
 }
 
 /// The flags of the commands that call the source.
 #[derive(Debug, Default, clap::Args)]
-pub(super) struct SourceArguments {
+pub(in crate::commands) struct SourceArguments {
     #[command(flatten)]
     pub(super) file: FileArgument,
     /// Addresses of the source, at its port for Kafka's clients
@@ -62,6 +65,18 @@ struct MirrorFile {
     buffer_bytes: Option<toml::Value>,
     replication_factor: Option<i32>,
     local_settings: BTreeMap<String, String>,
+    consistent_offsets: Option<bool>,
+    ignored_outputs: Vec<String>,
+    /// The two clusters of a pair, by their names.
+    standby: Option<BTreeMap<String, ClusterProfiles>>,
+}
+
+/// How to reach both ports of a cluster.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ClusterProfiles {
+    profile: PathBuf,
+    kafka_profile: PathBuf,
 }
 
 fn unusable(path: &Path, why: impl std::fmt::Display) -> Failure {
@@ -77,7 +92,12 @@ impl FileArgument {
             let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
             unusable(path, format!("line {}: {}", before.split('\n').count(), error.message()))
         })?;
-        for profile in [&mut file.source, &mut file.destination].into_iter().flatten() {
+        let clusters = file.standby.iter_mut().flat_map(BTreeMap::values_mut);
+        let of_pair =
+            clusters.flat_map(|cluster| [&mut cluster.profile, &mut cluster.kafka_profile]);
+        for profile in
+            [&mut file.source, &mut file.destination].into_iter().flatten().chain(of_pair)
+        {
             if let Some(why) = url_refusal(&profile.to_string_lossy()) {
                 return Err(unusable(path, why));
             }
@@ -86,21 +106,67 @@ impl FileArgument {
         Ok(file)
     }
 
-    /// Returns the flags that call the source, if the file names one.
-    pub(super) fn source(&self) -> Result<Option<SourceArguments>, Failure> {
-        Ok(self
-            .read()?
-            .source
-            .map(|_| SourceArguments { file: self.clone(), ..Default::default() }))
+    /// Returns the flags of a command that has only the file.
+    pub(in crate::commands) fn alone(&self) -> SourceArguments {
+        SourceArguments { file: self.clone(), ..Default::default() }
     }
 
-    /// Connects to this cluster.
-    pub(super) async fn connect(&self, invocation: &Invocation<'_>) -> Result<Client, Failure> {
+    /// Returns the flags that call the source, if the file names one.
+    pub(super) fn source(&self) -> Result<Option<SourceArguments>, Failure> {
+        let file = self.read()?;
+        Ok((file.source.is_some() || file.standby.is_some()).then(|| self.alone()))
+    }
+
+    /// Refuses the file of a pair, and names the commands that a pair has instead.
+    pub(super) fn refuse_pair(&self, instead: &str) -> Result<(), Failure> {
+        let why = || {
+            HostCommand::failure(
+                Exit::Refused,
+                format!("the file describes a pair: use `waymark {instead}`"),
+            )
+        };
+        self.read()?.standby.map_or(Ok(()), |_| Err(why()))
+    }
+
+    /// Connects to this cluster, which in a pair is the standby.
+    pub(in crate::commands) async fn connect(
+        &self,
+        invocation: &Invocation<'_>,
+    ) -> Result<Client, Failure> {
+        if let Some(pair) = self.alone().pair(invocation, |_| {})? {
+            return pair.standby_client().await.map_err(failure);
+        }
         match self.read()?.destination {
             Some(path) => invocation.host.with_profile(&path, invocation.matches)?.connect().await,
             None => invocation.host.connect().await,
         }
     }
+}
+
+/// The shared options name one cluster, so a pair reads only its profiles.
+fn paired_cluster(
+    name: String,
+    files: &ClusterProfiles,
+    timeout: Duration,
+) -> Result<PairedCluster, Failure> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if !(1..=LONGEST_CLUSTER_NAME).contains(&name.len())
+        || !name.bytes().all(is_plain)
+        || name.starts_with('-')
+    {
+        return Err(HostCommand::unusable(format!(
+            "{name:?} is no name for a cluster: use up to {LONGEST_CLUSTER_NAME} letters, digits, '.', '_' and '-'"
+        )));
+    }
+    let config = ClientConfig::from_map(HostCommand::read_profile(&files.profile)?);
+    let mut config = config.map_err(|error| unusable(&files.profile, error))?;
+    config.api_timeout = timeout;
+    let kafka = SourceOptions::from_settings(HostCommand::read_profile(&files.kafka_profile)?);
+    Ok(PairedCluster::new(
+        name,
+        config,
+        kafka.map_err(|error| unusable(&files.kafka_profile, error))?,
+    ))
 }
 
 fn size(key: &str, value: Option<&toml::Value>) -> Result<Option<u64>, Failure> {
@@ -132,7 +198,7 @@ impl SourceArguments {
     }
 
     /// Reads all settings, before anything is connected.
-    pub(super) fn read(&self) -> Result<(SourceOptions, MirrorOptions), Failure> {
+    pub(in crate::commands) fn read(&self) -> Result<(SourceOptions, MirrorOptions), Failure> {
         let file = self.file.read()?;
         let profile = self.from_profile.as_ref().or(file.source.as_ref());
         let mut settings =
@@ -143,8 +209,45 @@ impl SourceArguments {
             return Err(HostCommand::unusable(why.to_owned()));
         }
         let source = SourceOptions::from_settings(settings).map_err(failure)?;
-        let first_address = || source.bootstrap().first().cloned().unwrap_or_default();
-        let mut options = MirrorOptions::new(file.name.unwrap_or_else(first_address));
+        let first_address = source.bootstrap().first().cloned().unwrap_or_default();
+        Ok((source, self.options(file, first_address)?))
+    }
+
+    /// Returns the pair that the file describes, if it does. Connects to nothing.
+    pub(in crate::commands) fn pair(
+        &self,
+        invocation: &Invocation<'_>,
+        adjust: impl FnOnce(&mut MirrorOptions),
+    ) -> Result<Option<ClusterPair>, Failure> {
+        let mut file = self.file.read()?;
+        let Some(clusters) = file.standby.take() else { return Ok(None) };
+        let has_source =
+            file.source.is_some() || self.from.is_some() || self.from_profile.is_some();
+        if has_source || file.destination.is_some() || file.consistent_offsets == Some(false) {
+            let why = "a pair has no fixed source or destination, and always consistent offsets: \
+                remove those settings, or the tables [standby.NAME]";
+            return Err(HostCommand::unusable(why.to_owned()));
+        }
+        let timeout = invocation.host.timeout();
+        let clusters =
+            clusters.into_iter().map(|(name, files)| paired_cluster(name, &files, timeout));
+        let clusters = clusters.collect::<Result<Vec<_>, _>>()?.try_into();
+        let clusters = clusters.map_err(|_| {
+            HostCommand::unusable("a pair has two tables [standby.NAME]".to_owned())
+        })?;
+        let mut options = self.options(file, "standby".to_owned())?;
+        options.patience = timeout;
+        adjust(&mut options);
+        ClusterPair::new(clusters, options).map(Some).map_err(failure)
+    }
+
+    fn options(&self, file: MirrorFile, default_name: String) -> Result<MirrorOptions, Failure> {
+        let mut options = MirrorOptions::new(file.name.unwrap_or(default_name));
+        options.consistent_offsets = file.consistent_offsets.unwrap_or(false);
+        if !file.ignored_outputs.is_empty() {
+            options.ignored_outputs =
+                Some(Selection::new(&file.ignored_outputs, &[]).map_err(failure)?);
+        }
         options.topics = self.topics_and_name()?.0;
         let excluded = [&self.exclude_groups[..], &file.exclude_groups];
         options.groups = selection(&self.groups, file.groups, &excluded)?;
@@ -154,15 +257,18 @@ impl SourceArguments {
         }
         options.replication_factor = file.replication_factor;
         options.local_settings = file.local_settings;
-        Ok((source, options))
+        Ok(options)
     }
 
     /// Connects to both clusters, with the settings as `adjust` leaves them.
     pub(super) async fn connect_with(
         &self,
         invocation: &Invocation<'_>,
-        adjust: impl FnOnce(&mut MirrorOptions),
+        adjust: impl Fn(&mut MirrorOptions),
     ) -> Result<Arc<Mirror>, Failure> {
+        if let Some(pair) = self.pair(invocation, &adjust)? {
+            return pair.present_mirror().await.map_err(failure);
+        }
         let (source, mut options) = self.read()?;
         options.patience = invocation.host.timeout();
         adjust(&mut options);
@@ -173,7 +279,7 @@ impl SourceArguments {
     }
 
     /// Connects to both clusters.
-    pub(super) async fn connect(
+    pub(in crate::commands) async fn connect(
         &self,
         invocation: &Invocation<'_>,
     ) -> Result<Arc<Mirror>, Failure> {

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use waymark_client::cli::{Exit, Failure, HostCommand};
-use waymark_client::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
+use waymark_client::{
+    ClusterRole, MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic, PairStatus,
+};
 use waymark_mirror::{Intervals, Mirror};
 
 use super::settings::FileArgument;
@@ -39,7 +41,8 @@ pub(super) async fn run(given: &StatusArguments, invocation: &Invocation<'_>) ->
             let is_well = |topic: &MirrorTopic| {
                 !matches!(topic.state, MirrorState::Problem | MirrorState::Unknown)
             };
-            let is_well = status.topics.iter().all(is_well);
+            let has_stalled = status.offsets_age_ms.is_some() && !status.problems.is_empty();
+            let is_well = status.topics.iter().all(is_well) && !has_stalled;
             break (status, is_well);
         };
         let is_ready = is_ready(&status, &given.groups)
@@ -117,7 +120,7 @@ fn group_row(group: &MirrorGroup) -> Vec<String> {
             format!("waits for {} records that it has read", group.behind_records)
         }
         MirrorGroupState::Moved => "reads here".to_owned(),
-        _ => "waits: one of its topics has a problem".to_owned(),
+        _ => "waits: it or one of its topics has a problem".to_owned(),
     };
     vec![group.group.clone(), state]
 }
@@ -140,9 +143,11 @@ fn notes(topic: &MirrorTopic) -> impl Iterator<Item = String> {
 }
 
 fn text(status: &MirrorStatus) -> String {
+    let pair = lines(status.pair.iter().flat_map(pair_lines));
+    let warnings = lines(status.problems.iter().chain(&status.notes).cloned());
     if status.topics.is_empty() {
-        return "no topic is a mirror; start one with: waymark mirror run --from HOST:PORT"
-            .to_owned();
+        let none = "no topic is a mirror; start one with: waymark mirror run --from HOST:PORT";
+        return if status.pair.is_some() { blocks([pair, warnings]) } else { none.to_owned() };
     }
     let header = ["topic", "mirror", "state", "progress", "lag records", "lag time"];
     let topics = HostCommand::table(&header, status.topics.iter().map(topic_row).collect());
@@ -161,7 +166,27 @@ fn text(status: &MirrorStatus) -> String {
             HostCommand::span(silent_ms)
         )
     });
-    blocks([topics, groups, lines(status.topics.iter().flat_map(notes).chain(silent).chain(age))])
+    let cut = status.offsets_age_ms.map(|age_ms| {
+        format!("The offsets wait for cuts, and are {} old.", HostCommand::span(age_ms))
+    });
+    let of_topics = lines(status.topics.iter().flat_map(notes).chain(silent));
+    blocks([pair, topics, groups, of_topics, warnings, lines(cut.into_iter().chain(age))])
+}
+
+fn pair_lines(pair: &PairStatus) -> impl Iterator<Item = String> {
+    let PairStatus { term, peer, .. } = pair;
+    let role = match pair.role {
+        ClusterRole::Main => {
+            format!("This is the main cluster of term {term}, and its peer is {peer}.")
+        }
+        ClusterRole::Standby => format!("This is the standby of {peer} in term {term}."),
+        _ => format!("This cluster is fenced in term {term}, and its peer is {peer}."),
+    };
+    let erasures = pair
+        .pending_erasures
+        .iter()
+        .map(move |topic| format!("Topic {topic} may still have a value that {peer} has erased."));
+    [role].into_iter().chain(erasures)
 }
 
 #[cfg(test)]

@@ -109,6 +109,12 @@ impl OtherRegistry {
         }
     }
 
+    /// Returns whether it is Waymark's, which names its manual for a route that it lacks.
+    pub(super) async fn is_waymark(&mut self) -> bool {
+        let answered = self.exchange_in_time("/v1/metadata/version").await;
+        answered.is_ok_and(|(_, body)| String::from_utf8_lossy(&body).contains("docs/schemas.md"))
+    }
+
     async fn exchange_in_time(&mut self, path: &str) -> io::Result<(StatusCode, Bytes)> {
         let patience = self.patience;
         let attempts = async {

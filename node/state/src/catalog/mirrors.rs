@@ -87,7 +87,7 @@ impl Catalog {
         if grows { self.add_partitions(id, partitions) } else { Ok(altered) }
     }
 
-    fn promote(&mut self, id: TopicId, link: u64) -> Result<Reply, Refusal> {
+    pub(super) fn promote(&mut self, id: TopicId, link: u64) -> Result<Reply, Refusal> {
         let topic = self.live_topic(id)?;
         let mirror = topic.mirror.as_mut().filter(|mirror| mirror.link == link);
         let mirror = mirror.ok_or(MirrorRefusal::NotMirrored)?;
@@ -114,5 +114,14 @@ impl Catalog {
         topic.config.is_read_only = false;
         topic.mirror = Some(adopted);
         Ok(self.changed(id))
+    }
+
+    /// Turns a topic of a fenced cluster into a mirror of its peer's.
+    pub(super) fn adopt_fenced(&mut self, id: TopicId, source: MirrorSource) {
+        let Ok(topic) = self.live_topic(id) else { return };
+        let link = topic.version.saturating_add(1);
+        topic.mirror = Some(TopicMirror { source, link, is_promoted: false });
+        topic.is_fenced = false;
+        self.changed(id);
     }
 }

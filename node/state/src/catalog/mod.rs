@@ -11,6 +11,8 @@ mod group_configs;
 mod incarnations;
 mod limits;
 mod mirrors;
+mod pair_contents;
+mod pair_roles;
 pub mod pools;
 mod restore;
 pub mod steps;
@@ -40,6 +42,7 @@ use super::feature::{Feature, Features};
 use super::group_slot::{GROUP_SLOTS, group_slot, scattered};
 use super::reply::{Refusal, Reply};
 use super::schemas::{SchemaChange, SchemaEntry, SchemaRegistry};
+use super::standby::Pairing;
 use super::tiering::BucketClaim;
 use super::topic_config::TopicDefaults;
 
@@ -81,6 +84,7 @@ pub struct Catalog {
     pub(crate) settings_creators: BTreeMap<String, String>,
     pub(crate) topology: Topology,
     pub(crate) bucket_claim: BucketClaim,
+    pub(crate) pairing: Pairing,
     pub(crate) dirty: CatalogDirty,
 }
 
@@ -130,6 +134,7 @@ impl Default for Catalog {
             settings_creators: BTreeMap::new(),
             topology: Topology::default(),
             bucket_claim: BucketClaim::default(),
+            pairing: Pairing::default(),
             dirty: CatalogDirty::default(),
         }
     }
@@ -146,6 +151,11 @@ impl Catalog {
             return Err(Refusal::Misplaced("the cluster is not bootstrapped"));
         }
         self.check_audit_topic(&command)?;
+        self.check_role(&command)?;
+        self.apply_checked(command)
+    }
+
+    fn apply_checked(&mut self, command: CatalogCommand) -> Result<Reply, Refusal> {
         match command {
             CatalogCommand::BootstrapCluster { .. } => Ok(Reply::Done),
             CatalogCommand::CreatePool { replication, shards } => {
@@ -192,6 +202,7 @@ impl Catalog {
             CatalogCommand::Access(change) => self.change_access(change),
             CatalogCommand::AuditTopic(change) => self.change_audit_topic(change),
             CatalogCommand::Schema(entry) => self.change_schemas(entry),
+            CatalogCommand::Standby(entry) => self.change_pair(entry).map(|()| Reply::Done),
             CatalogCommand::AlterGroup { group, ops } => self.alter_group(group, ops),
             CatalogCommand::ClaimBucket { claim, is_forced } => Ok(self.claim(claim, is_forced)),
             CatalogCommand::Topology(change) => self.change_topology(change),
@@ -320,6 +331,12 @@ impl Catalog {
     #[must_use]
     pub fn schemas(&self) -> &SchemaRegistry {
         &self.schemas
+    }
+
+    /// The cluster's role in its pair, and the reports of mirrors.
+    #[must_use]
+    pub fn pairing(&self) -> &Pairing {
+        &self.pairing
     }
 
     /// The cluster's claim on its bucket.

@@ -85,6 +85,7 @@ impl RestoreTarget {
         catalog.shards.retain(|shard, _| states.contains_key(shard));
         let mut changes = RestoreChanges::default();
         catalog.rename(self.cluster);
+        catalog.unpair()?;
         if catalog.features.contains(Feature::Schemas) {
             catalog.schemas.skip_ids();
         }

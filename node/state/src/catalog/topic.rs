@@ -48,6 +48,8 @@ pub struct TopicEntry {
     pub creator: String,
     /// Its source, if it is a mirror or was one.
     pub mirror: Option<TopicMirror>,
+    /// Whether it is a topic of its own in a cluster that takes no changes; follows from the role.
+    pub is_fenced: bool,
 }
 
 impl TopicEntry {
@@ -63,13 +65,18 @@ impl TopicEntry {
         self.mirror.as_ref().filter(|mirror| !mirror.is_promoted).map(|mirror| mirror.link)
     }
 
-    /// Returns the settings of its partitions. A mirror's log start follows the source's alone.
+    /// Returns the settings of its partitions. A mirror's log start follows the source's alone, and
+    /// a fenced topic keeps records that may exist nowhere else.
     #[must_use]
     pub fn settings(&self) -> PartitionSettings {
         let own = self.config.settings(self.version);
-        let Some(link) = self.mirror_link() else { return own };
+        let role = match self.mirror_link() {
+            Some(link) => PartitionRole::Mirror { link },
+            None if self.is_fenced => PartitionRole::ReadOnly,
+            None => return own,
+        };
         PartitionSettings {
-            role: PartitionRole::Mirror { link },
+            role,
             retention_bytes: None,
             retention_ms: None,
             hold_groups: Vec::new(),

@@ -70,6 +70,7 @@ impl Catalog {
             version: 1,
             created_ms: spec.time_ms,
             creator: String::new(),
+            is_fenced: false,
             mirror,
         };
         let created = reply(&entry);

@@ -35,14 +35,19 @@ pub(super) fn to_stored(entry: &MirrorEntry) -> Kind {
             let partition = at.partition.0;
             Kind::ConfirmVerified(stored::ConfirmVerifiedEntry { topic_id, partition, link, end })
         }
-        MirrorEntry::ImportOffsets(import) => Kind::ImportOffsets(stored::ImportOffsetsEntry {
-            group_id: import.group.clone(),
-            items: import.items.iter().map(stored_offset).collect(),
-            source_has_members: import.source_has_members,
-            takes_over: import.takes_over,
-            time_ms: import.time_ms,
-            actor: Some(stored_actor(&import.actor)),
-        }),
+        MirrorEntry::ImportOffsets(import) => Kind::ImportOffsets(stored_offsets(import)),
+        MirrorEntry::ImportStarts(import) => Kind::ImportStartOffsets(stored_offsets(import)),
+    }
+}
+
+fn stored_offsets(import: &ImportOffsets) -> stored::ImportOffsetsEntry {
+    stored::ImportOffsetsEntry {
+        group_id: import.group.clone(),
+        items: import.items.iter().map(stored_offset).collect(),
+        source_has_members: import.source_has_members,
+        takes_over: import.takes_over,
+        time_ms: import.time_ms,
+        actor: Some(stored_actor(&import.actor)),
     }
 }
 
@@ -80,7 +85,10 @@ pub(super) fn confirm_verified(
     Ok(Command::Mirror(MirrorEntry::ConfirmVerified { at, link: entry.link, end: entry.end }))
 }
 
-pub(super) fn import_offsets(entry: stored::ImportOffsetsEntry) -> Result<Command, DecodeError> {
+pub(super) fn import_offsets(
+    entry: stored::ImportOffsetsEntry,
+    kind: fn(ImportOffsets) -> MirrorEntry,
+) -> Result<Command, DecodeError> {
     let item = |item: stored::import_offsets_entry::Item| {
         Ok(OffsetImport {
             at: topic_partition(&item.topic_id, item.partition)?,
@@ -90,7 +98,7 @@ pub(super) fn import_offsets(entry: stored::ImportOffsetsEntry) -> Result<Comman
             source_offset: item.source_offset,
         })
     };
-    Ok(Command::Mirror(MirrorEntry::ImportOffsets(ImportOffsets {
+    Ok(Command::Mirror(kind(ImportOffsets {
         group: entry.group_id,
         items: entry.items.into_iter().map(item).collect::<Result<_, DecodeError>>()?,
         source_has_members: entry.source_has_members,
@@ -157,7 +165,7 @@ pub(super) fn change(entry: stored::MirrorTopicEntry) -> Result<CatalogCommand, 
     Ok(CatalogCommand::Mirror { topic: topic(&entry.topic_id)?, change })
 }
 
-fn stored_source(source: &MirrorSource) -> stored::StoredMirrorSource {
+pub(super) fn stored_source(source: &MirrorSource) -> stored::StoredMirrorSource {
     stored::StoredMirrorSource {
         mirror_name: source.mirror_name.clone(),
         cluster_id: source.cluster_id.clone(),
@@ -165,7 +173,9 @@ fn stored_source(source: &MirrorSource) -> stored::StoredMirrorSource {
     }
 }
 
-fn source(stored: Option<stored::StoredMirrorSource>) -> Result<MirrorSource, DecodeError> {
+pub(super) fn source(
+    stored: Option<stored::StoredMirrorSource>,
+) -> Result<MirrorSource, DecodeError> {
     let stored = stored.ok_or(DecodeError::Missing("source"))?;
     let topic_id = (!stored.topic_id.is_empty()).then(|| topic(&stored.topic_id)).transpose()?;
     Ok(MirrorSource { mirror_name: stored.mirror_name, cluster_id: stored.cluster_id, topic_id })

@@ -17,6 +17,7 @@ pub(crate) mod rotation;
 pub(crate) mod schemas;
 mod shard_commands;
 pub(crate) mod share;
+pub(crate) mod standby;
 pub(crate) mod tiering;
 pub(crate) mod topology;
 pub(crate) mod transactions;
@@ -37,6 +38,7 @@ use self::shard_commands::commit_offsets;
 use self::values::{compacted_settings, plain_settings, settings_with_role, tiered_settings};
 use super::command::{CatalogCommand, Command};
 use super::feature::{Features, InactiveFeature, UnknownFeature};
+use super::mirror::MirrorEntry;
 use super::topic_config::KeySet;
 
 /// The first byte of every encoded command.
@@ -147,6 +149,7 @@ fn unknown_kind(payload: &[u8]) -> DecodeError {
 }
 
 /// Has no wildcard arm, so that a new kind does not compile without its decoder.
+#[allow(clippy::too_many_lines, reason = "a table with a line for each kind")]
 fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
     match kind {
         Kind::Produce(it) => shard_commands::produce(it, ProduceKind::Original),
@@ -162,7 +165,8 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::Tiering(entry) | Kind::BundleRepair(entry) => tiering::command(entry),
         Kind::Import(entry) => mirror::import(entry),
         Kind::ConfirmVerified(entry) => mirror::confirm_verified(&entry),
-        Kind::ImportOffsets(entry) => mirror::import_offsets(entry),
+        Kind::ImportOffsets(entry) => mirror::import_offsets(entry, MirrorEntry::ImportOffsets),
+        Kind::ImportStartOffsets(entry) => mirror::import_offsets(entry, MirrorEntry::ImportStarts),
         Kind::AlterPartitions(it) => shard_commands::alter_partitions(&it, plain_settings),
         Kind::AlterCompacted(it) => shard_commands::alter_partitions(&it, compacted_settings),
         Kind::Compaction(it) => compaction::entry(it).map(Command::Compaction),
@@ -199,7 +203,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         | Kind::CreateTopicWithKafkaKeys(_) | Kind::CreateTopicWithCompaction(_)
         | Kind::CreateTopicWithLargeMessageLimit(_) | Kind::TopicStep(_) | Kind::AlterTopic(_)
         | Kind::AlterTopicWithKafkaKeys(_) | Kind::AlterTopicWithCompaction(_)
-        | Kind::AlterTopicWithLargeMessageLimit(_) | Kind::ScatterSlots(_)
+        | Kind::AlterTopicWithLargeMessageLimit(_) | Kind::ScatterSlots(_) | Kind::Standby(_)
         | Kind::AddPartitions(_) | Kind::DeleteTopic(_) | Kind::DeleteTopicKeepingEpoch(_)
         | Kind::PreferLeader(_) | Kind::AdmitDisk(_) | Kind::ReplaceReplica(_)
         | Kind::ReplicaReplaced(_) | Kind::AllocateProducerIds(_) | Kind::Access(_)
@@ -225,6 +229,7 @@ fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
         Kind::CreateTopicWithSchemas(entry) => create(entry, KeySet::Schemas)?,
         Kind::AlterTopicWithSchemas(entry) => alter(entry, KeySet::Schemas)?,
         Kind::MirrorTopic(entry) => mirror::change(entry)?,
+        Kind::Standby(entry) => Catalog::Standby(standby::entry(entry)?),
         Kind::CreateTopicWithReadOnly(entry) => create(entry, KeySet::ReadOnly)?,
         Kind::AlterTopicWithReadOnly(entry) => alter(entry, KeySet::ReadOnly)?,
         Kind::FoundCluster(it) => catalog_commands::bootstrap(it)?,

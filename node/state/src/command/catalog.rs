@@ -170,6 +170,8 @@ pub enum CatalogCommand {
     AuditTopic(crate::access::AuditTopicChange),
     /// Changes the schema registry.
     Schema(crate::schemas::SchemaEntry),
+    /// Change the cluster's role in its pair, or what it has of its peer.
+    Standby(crate::standby::StandbyEntry),
     /// Change a group's settings.
     AlterGroup {
         /// The group.

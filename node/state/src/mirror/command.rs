@@ -86,6 +86,8 @@ pub enum MirrorEntry {
     },
     /// Copies committed offsets of a group.
     ImportOffsets(ImportOffsets),
+    /// Copies the start offsets of a share group.
+    ImportStarts(ImportOffsets),
 }
 
 /// The next batches of a partition, with news of its source.
@@ -177,10 +179,42 @@ pub enum MirrorRefusal {
     /// Only a topic that takes no records can be compared with its new source.
     #[error("only a topic with read.only=true and without an open transaction can be adopted")]
     NotFenced = 4,
+    /// A standby takes changes only from its mirror.
+    #[error(
+        "this cluster is a standby, and takes no changes: connect to the main cluster, which \
+         `waymark mirror status` names"
+    )]
+    Standby = 5,
+    /// A fenced cluster keeps what it has.
+    #[error(
+        "this cluster is fenced, and takes no changes: connect to its peer, which `waymark mirror \
+         status` names"
+    )]
+    Fenced = 6,
+    /// The topics of a pair change their roles together.
+    #[error(
+        "a cluster in a pair mirrors only its peer, and changes the roles of all topics at once: \
+         use `waymark standby switch`, `failover` or `rejoin`"
+    )]
+    InPair = 7,
+    /// The entry is late, or for a cluster of another role.
+    #[error(
+        "the cluster's role or term in its pair has changed: `waymark standby check` shows both"
+    )]
+    OtherRole = 8,
 }
 
 impl MirrorRefusal {
     /// All refusals.
-    pub const ALL: [Self; 5] =
-        [Self::MirrorTopic, Self::ReadOnly, Self::NotMirrored, Self::Diverged, Self::NotFenced];
+    pub const ALL: [Self; 9] = [
+        Self::MirrorTopic,
+        Self::ReadOnly,
+        Self::NotMirrored,
+        Self::Diverged,
+        Self::NotFenced,
+        Self::Standby,
+        Self::Fenced,
+        Self::InPair,
+        Self::OtherRole,
+    ];
 }

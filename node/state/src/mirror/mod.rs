@@ -37,6 +37,7 @@ impl ShardState {
             MirrorEntry::Import(import) => self.import(at, &import, effects).map(|()| Reply::Done),
             MirrorEntry::ConfirmVerified { at, link, end } => self.confirm_verified(at, link, end),
             MirrorEntry::ImportOffsets(import) => self.import_offsets(at, import),
+            MirrorEntry::ImportStarts(import) => self.import_starts(at, import, effects),
         };
         outcome.unwrap_or_else(Reply::Refused)
     }

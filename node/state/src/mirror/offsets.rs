@@ -5,7 +5,8 @@ use waymark_node_base::mutants;
 
 use super::command::{ImportOffsets, OffsetImport, OffsetOrigin};
 use crate::command::{CommitOffsets, OffsetCommit};
-use crate::reply::{Refusal, Reply};
+use crate::groups::{ChangeKind, GroupChange, GroupEntry, GroupReset};
+use crate::reply::{Effect, Refusal, Reply};
 use crate::shard::{EntryAt, ShardState};
 use crate::transactions::TransactionRefusal;
 
@@ -37,14 +38,49 @@ impl ShardState {
         let is_gone = |topic| self.deleted.contains(topic);
         let outcomes = self.groups.commit(at.leader_id(), commit, None, is_gone)?;
         for ((item, verdict), outcome) in passed.iter_mut().zip(outcomes) {
-            let stored = self.groups.offsets.groups.get_mut(&group).filter(|_| outcome.is_ok());
-            if let Some(stored) = stored.and_then(|offsets| offsets.get_mut(&item.at)) {
-                let source_offset = item.source_offset;
-                stored.origin = Some(OffsetOrigin { source_offset, source_has_members });
+            if outcome.is_ok() {
+                self.note_origin(&group, item, source_has_members);
             }
             **verdict = outcome;
         }
         Ok(Reply::Committed(verdicts))
+    }
+
+    /// Resets a share group, which forgets what it had finished above its old start offsets.
+    pub(super) fn import_starts(
+        &mut self,
+        at: EntryAt,
+        import: ImportOffsets,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Reply, Refusal> {
+        let judge = |item: &OffsetImport| match self.deleted.contains(item.at.topic) {
+            true => Err(Refusal::NoTopic(item.at.topic)),
+            false => self.judge_import(&import, item),
+        };
+        let verdicts: Vec<_> = import.items.iter().map(judge).collect();
+        let ImportOffsets { group, items, source_has_members, time_ms, actor, .. } = import;
+        let passed = || items.iter().zip(&verdicts).filter(|(_, verdict)| verdict.is_ok());
+        let starts = Vec::from_iter(passed().map(|(item, _)| (item.at, Some(item.offset))));
+        if !starts.is_empty() {
+            let note = NOTE.to_owned();
+            let reset = GroupReset { items: starts, kind: ChangeKind::Reset, note, seen: None };
+            let change = GroupChange::ResetShare(reset);
+            self.groups.change(
+                at.leader_id(),
+                GroupEntry { group: group.clone(), time_ms, actor, change },
+            )?;
+            passed().for_each(|(item, _)| self.note_origin(&group, item, source_has_members));
+            effects.push(Effect::GroupChanged(group));
+        }
+        Ok(Reply::Committed(verdicts))
+    }
+
+    fn note_origin(&mut self, group: &str, item: &OffsetImport, source_has_members: bool) {
+        let offsets = self.groups.offsets.groups.get_mut(group);
+        if let Some(stored) = offsets.and_then(|offsets| offsets.get_mut(&item.at)) {
+            stored.origin =
+                Some(OffsetOrigin { source_offset: item.source_offset, source_has_members });
+        }
     }
 
     fn judge_import(&self, import: &ImportOffsets, item: &OffsetImport) -> Result<(), Refusal> {

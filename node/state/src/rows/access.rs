@@ -24,8 +24,13 @@ const FAMILY: &str = "access";
 
 pub(super) fn drain(state: &mut AccessState, rows: &mut Vec<Row>) {
     let first = rows.len();
+    rows.extend(std::mem::take(&mut state.dirty).into_iter().map(|dirty| row_of(state, dirty)));
+    rows[first..].sort_by(|one, other| one.key.cmp(&other.key));
+}
+
+pub(super) fn row_of(state: &AccessState, about: AccessRow) -> Row {
     let tagged = |tag: u8, key: Vec<u8>| [vec![tag], key].concat();
-    rows.extend(std::mem::take(&mut state.dirty).into_iter().map(|dirty| match dirty {
+    match about {
         AccessRow::Acl(acl) => {
             let key = tagged(ACL, stored_acl(&acl).encode_to_vec());
             row(key, state.acls.0.contains(&acl).then_some(()))
@@ -67,8 +72,7 @@ pub(super) fn drain(state: &mut AccessState, rows: &mut Vec<Row>) {
             let key = KeyWriter::new(AUDIT_RECORD).uint64(number).finish();
             row(key, state.history.get(&number).map(stored_record))
         }
-    }));
-    rows[first..].sort_by(|one, other| one.key.cmp(&other.key));
+    }
 }
 
 pub(super) fn load(

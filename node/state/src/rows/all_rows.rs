@@ -9,6 +9,7 @@ use crate::reply::Row;
 use crate::schemas::RegistryRow;
 use crate::shard::ShardState;
 use crate::share::ShareKey;
+use crate::standby::PairingKey;
 
 /// Rows per chunk.
 const PART: usize = 1_024;
@@ -40,6 +41,7 @@ enum About {
     PendingOffsets(String, TopicPartition),
     SharePartition(ShareKey),
     GroupConfigs(String),
+    Pairing(PairingKey),
 }
 
 impl ShardState {
@@ -79,6 +81,7 @@ impl ShardState {
             all.extend((catalog.topology != Topology::default()).then_some(About::Topology));
             all.extend(catalog.schemas.rows().map(About::Registry));
             all.extend(catalog.group_configs.keys().cloned().map(About::GroupConfigs));
+            all.extend(catalog.pairing.rows().map(About::Pairing));
         }
         all
     }
@@ -146,6 +149,7 @@ impl ShardState {
             (About::Access(row), Some(catalog)) => catalog.access.dirty.extend([row]),
             (About::Topology, Some(catalog)) => catalog.dirty.topology = true,
             (About::Registry(row), Some(catalog)) => catalog.schemas.dirty.extend([row]),
+            (About::Pairing(row), Some(catalog)) => catalog.pairing.dirty.extend([row]),
             // Only shard 0 lists them.
             (_, None) => {}
         }

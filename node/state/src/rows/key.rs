@@ -42,6 +42,13 @@ pub(super) const OLD_PASSWORDS: u8 = 35;
 pub(super) const REVOKED_CERTIFICATE: u8 = 36;
 pub(super) const AUDIT_TOPIC: u8 = 37;
 pub(super) const ALLOWANCES: u8 = 40;
+pub(super) const PAIRING: u8 = 41;
+pub(super) const MIRROR_REPORT: u8 = 42;
+pub(super) const DEFERRED: u8 = 43;
+pub(super) const STAGED: u8 = 44;
+pub(super) const COPIED_DEFAULTS: u8 = 45;
+pub(super) const COPIED_TOPIC: u8 = 46;
+pub(super) const COPIED_ERASURE: u8 = 47;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

@@ -38,6 +38,9 @@
 //! | 29 | topic, partition, group | a share partition | until its offset or its partition is deleted |
 //! | 30 | group | its settings | shard 0, while one is set |
 //! | 31 | topic, partition, base offset | a bundle | until it expires or is replaced, or the partition is closed |
+//! | 41 | – | the role and the term in a pair | shard 0, from the first pair on |
+//! | 42 | source, mirror | its last report | shard 0, until newer reports evict it |
+//! | 43, 44 | a row of the main cluster | its value, or its change | shard 0, until the promotion, or the import's end |
 //!
 //! Tags from 64 upward are reserved for other layers.
 
@@ -46,6 +49,7 @@ mod all_rows;
 mod bundle;
 mod catalog;
 mod compaction;
+mod copied;
 mod deleted;
 mod features;
 mod group;
@@ -54,6 +58,7 @@ mod incarnations;
 mod key;
 mod leaders;
 mod offset;
+mod pairing;
 mod partition;
 mod partition_transactions;
 mod producer;
@@ -135,6 +140,7 @@ impl ShardState {
         transactions::drain(self, &mut rows);
         if let Some(state) = &mut self.catalog {
             schemas::drain(&mut state.schemas, &mut rows);
+            pairing::drain(&mut state.pairing, &mut rows);
         }
         share::drain(self, &mut rows);
         bundle::drain(&mut self.partitions, &mut rows);
@@ -193,6 +199,7 @@ impl ShardState {
                 key::ACL..=key::AUDIT_RECORD | key::OWNERS_DENIAL..=37 | key::ALLOWANCES,
                 Some(state),
             ) => access::load(&mut state.access, *tag, key, value),
+            (key::PAIRING..=key::STAGED, Some(state)) => pairing::load(state, *tag, key, value),
             (key::REGISTRY..=key::SCHEMA_VERSION, Some(state)) => {
                 schemas::load(&mut state.schemas, *tag, key, value)
             }

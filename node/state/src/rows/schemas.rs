@@ -18,7 +18,7 @@ pub(super) fn drain(registry: &mut SchemaRegistry, rows: &mut Vec<Row>) {
     rows[first..].sort_by(|a, b| a.key.cmp(&b.key));
 }
 
-fn row_of(registry: &SchemaRegistry, about: &RegistryRow) -> Row {
+pub(super) fn row_of(registry: &SchemaRegistry, about: &RegistryRow) -> Row {
     match about {
         RegistryRow::Root => {
             let root = registry.root;

@@ -70,6 +70,7 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
         version: message.version,
         created_ms: message.created_ms,
         creator: message.creator,
+        is_fenced: false,
         mirror: message.mirror.map(topic_mirror).transpose().map_err(malformed)?,
     };
     let named = phase != TopicPhase::Deleting;

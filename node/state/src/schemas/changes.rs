@@ -47,7 +47,7 @@ impl SchemaRegistry {
     }
 
     /// Gives a subject that has changed a new revision, or removes it if nothing is left of it.
-    fn revise(&mut self, name: String) {
+    pub(super) fn revise(&mut self, name: String) {
         self.root.last_revision += 1;
         self.dirty.insert(RegistryRow::Root);
         let revision = self.root.last_revision;

@@ -7,9 +7,11 @@
 //! | this file | the registry, its indexes, and reading it |
 //! | `rules` | which changes are refused, and why |
 //! | `changes` | the effect of the others |
+//! | `pair` | what a standby, a failover and a rejoin change |
 
 mod changes;
 mod command;
+mod pair;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -35,6 +37,8 @@ pub struct SchemaRegistry {
     pub(crate) schemas: BTreeMap<i32, Arc<StoredSchema>>,
     pub(crate) subjects: BTreeMap<String, StoredSubject>,
     // The rest follows from the rows.
+    /// The highest id that a cluster in a pair may give.
+    pub(crate) id_ceiling: Option<i32>,
     ids_by_fingerprint: BTreeSet<([u8; 32], i32)>,
     ids_by_guid: BTreeSet<([u8; 16], i32)>,
     /// The subjects and versions that have each id.
@@ -177,6 +181,12 @@ impl SchemaRegistry {
         let own = self.subject(subject).map(|subject| subject.revision);
         let subject = own.unwrap_or(self.root.absent_revision);
         Revisions { subject, registry: self.root.settings_revision }
+    }
+
+    /// Returns the highest id that was ever given or skipped.
+    #[must_use]
+    pub fn last_id(&self) -> i32 {
+        self.root.last_id
     }
 
     /// Returns about how many bytes all rows have.

@@ -84,10 +84,22 @@ impl SchemaRegistry {
         };
         let known = ids_under(&self.ids_by_fingerprint, new.schema.fingerprint).next();
         let id = new.imported.map(|imported| imported.id).or(known).or(last_id.checked_add(1));
-        let last = self.subject(subject).and_then(|own| own.versions.keys().next_back());
-        let next = last.map_or(Some(1), |last| last.checked_add(1));
+        if let Some(ceiling) = self.id_ceiling.filter(|ceiling| id > Some(*ceiling))
+            && !mutants::planted!("ceiling-ignored")
+        {
+            return Err(NotPermitted.because(format_args!(
+                "the ids above {ceiling} belong to the standby: run `waymark standby unpair`, and \
+                 pair the clusters again afterwards"
+            )));
+        }
+        let next = self.next_number(subject);
         let number = new.imported.and_then(|imported| imported.version).or(next);
         id.zip(number).ok_or_else(|| NotPermitted.because("no id or no version is left"))
+    }
+
+    pub(super) fn next_number(&self, subject: &str) -> Option<i32> {
+        let last = self.subject(subject).and_then(|own| own.versions.keys().next_back());
+        last.map_or(Some(1), |last| last.checked_add(1))
     }
 
     fn check_references(&self, new: &NewVersion) -> Result<(), Failure> {

@@ -448,7 +448,7 @@ fn of_catalog() -> impl Strategy<Value = Command> {
     prop_oneof![
         1 => Just(bootstrap(3)),
         2 => super::arbitrary_audit::command(),
-        1 => super::arbitrary_defaults::command(),
+        3 => prop_oneof![1 => super::arbitrary_defaults::command(), 2 => of_pair()],
         1 => Just(CatalogCommand::ScatterSlots),
         1 => (1_u32..5, 0_u32..4).prop_map(|(replication, shards)| pool(replication, shards)),
         1 => (0_u32..9).prop_map(|shard| CatalogCommand::ShardInitialized { shard: ShardId(shard) }),

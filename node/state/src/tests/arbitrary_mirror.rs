@@ -44,16 +44,11 @@ fn import_offsets() -> impl Strategy<Value = MirrorEntry> {
     let item = item.prop_map(|(at, offset, metadata, expected_offset, source_offset)| {
         OffsetImport { at, offset, metadata, expected_offset, source_offset }
     });
-    ("[ab]", vec(item, 0..3), any::<(bool, bool)>()).prop_map(|(group, items, flags)| {
-        let (source_has_members, takes_over) = flags;
+    ("[ab]", vec(item, 0..3), any::<(bool, bool, bool)>()).prop_map(|(group, items, flags)| {
+        let (source_has_members, takes_over, is_share) = flags;
+        let kind = if is_share { MirrorEntry::ImportStarts } else { MirrorEntry::ImportOffsets };
         let rest = ImportOffsets::default();
-        MirrorEntry::ImportOffsets(ImportOffsets {
-            group,
-            items,
-            source_has_members,
-            takes_over,
-            ..rest
-        })
+        kind(ImportOffsets { group, items, source_has_members, takes_over, ..rest })
     })
 }
 

@@ -13,6 +13,7 @@ mod arbitrary_defaults;
 mod arbitrary_mirror;
 mod arbitrary_schemas;
 mod arbitrary_shares;
+mod arbitrary_standby;
 mod arbitrary_tiering;
 mod arbitrary_topology;
 mod arbitrary_transactions;

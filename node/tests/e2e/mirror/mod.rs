@@ -11,5 +11,5 @@
 mod certificates;
 mod from_kafka;
 pub(crate) mod guide;
-mod standby;
+pub(crate) mod standby;
 mod verdicts;

@@ -10,7 +10,7 @@ use crate::running::Running;
 
 const SMALL_ENTRIES: &str = "[journal]\nfile_bytes = \"1 MiB\"\n[broker]\nentry_bytes = \"64 KiB\"";
 
-pub(super) fn produce(cluster: &Cluster, topic: &str, numbers: Range<u32>) {
+pub(crate) fn produce(cluster: &Cluster, topic: &str, numbers: Range<u32>) {
     let lines: String = numbers.map(|number| format!("k{number}:{number}\n")).collect();
     cluster.run_with(&format!("produce {topic} --key-separator :"), &lines);
 }
@@ -36,11 +36,11 @@ async fn two_clusters() -> (Cluster, Cluster) {
     (main, Cluster::start_for_kafka("").await)
 }
 
-pub(super) fn start_mirror(from: &Cluster, to: &Cluster) -> Running {
+pub(crate) fn start_mirror(from: &Cluster, to: &Cluster) -> Running {
     Running::start(to, &format!("mirror run --from {}", from.kafka_addresses()))
 }
 
-pub(super) async fn status_shows(cluster: &Cluster, text: &str) {
+pub(crate) async fn status_shows(cluster: &Cluster, text: &str) {
     eventually(&format!("the status shows {text:?}"), async || {
         let printed = String::from_utf8(waymark(cluster, "mirror status", "").stdout).unwrap();
         if printed.contains(text) { Ok(()) } else { Err(printed) }
@@ -78,6 +78,8 @@ async fn a_planned_switch_and_its_failback_lose_nothing() {
     let _back = guide.start_mirror();
     guide.run("read.only=true");
     guide.run("promote");
+    status_shows(&standby, "nothing is copied into it").await;
+    guide.run("adopt");
     guide.assert_finished();
     assert_eq!(records(&main, TOPIC), records(&standby, TOPIC));
     produce(&main, TOPIC, 400..500);

@@ -74,7 +74,7 @@ async fn a_promotion_that_leaves_a_queue_behind_does_not_say_that_nothing_was_lo
     main.run("group alter workers --set share.auto.offset.reset=earliest");
     main.run("consume jobs --share workers -n 1");
     let promoted = standby.run(&format!("mirror promote jobs --from {}", main.kafka_addresses()));
-    assert!(promoted.contains("\"workers\" is not copied"), "{promoted}");
+    assert!(promoted.contains("\"workers\": it is a share group, and is not copied"), "{promoted}");
     assert!(!promoted.contains("Nothing was lost"), "{promoted}");
 }
 

@@ -229,7 +229,10 @@ fn of_mirrors(id: &Bytes) -> GrpcRows {
         row!("write topic, delete topic, alter topic", "MirrorService/ImportBatches", ImportBatchesRequest, topic_id: id.clone(), partition: Some(0), link: 1),
         row!("alter topic", "MirrorService/ConfirmVerified", ConfirmVerifiedRequest, topic_id: id.clone(), partition: Some(0), link: 1),
         row!("describe group", "MirrorService/DescribeMirroredOffsets", DescribeMirroredOffsetsRequest, group_id: GROUP.into()),
-        row!("read group, read topic", "MirrorService/ImportOffsets", ImportOffsetsRequest, group_id: GROUP.into(), offsets: offsets),
+        row!("read group, read topic", "MirrorService/ImportOffsets", ImportOffsetsRequest, group_id: GROUP.into(), offsets: offsets.clone()),
+        row!("read group, read topic", "StandbyService/ImportStartOffsets", ImportStartOffsetsRequest, starts: Some(wire!(ImportOffsetsRequest, group_id: GROUP.into(), offsets: offsets))),
+        row!("", "StandbyService/DescribePair", DescribePairRequest),
+        row!("", "StandbyService/ReportMirror", ReportMirrorRequest, report: Some(wire!(MirrorReport))),
     ]
 }
 
@@ -345,7 +348,8 @@ async fn check_all(granting: Granting) {
         rows.push(row);
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
-    let listed = rows.iter().map(|row| row.call.path.replace("/waymark.v1.", ""));
+    let calls = rows.iter().map(|row| row.call.clone()).chain(super::pair_calls::of_super_users());
+    let listed = calls.map(|call| call.path.replace("/waymark.v1.", ""));
     assert_eq!(listed.collect::<BTreeSet<_>>(), methods(), "every call needs a row");
 
     let bugs: &[_] = match granting {

@@ -16,6 +16,7 @@ mod names_as_text;
 mod nodes;
 mod old_passwords;
 mod other_issuers;
+mod pair_calls;
 mod peers;
 mod registry;
 mod removed_nodes;

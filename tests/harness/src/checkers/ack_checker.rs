@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use tracing::Event;
@@ -27,7 +28,10 @@ pub struct Ack {
 
 /// The claims reported since the last `take`. Clones share the list.
 #[derive(Debug, Clone, Default)]
-pub struct DurabilityClaims(Arc<Mutex<Vec<Ack>>>);
+pub struct DurabilityClaims {
+    claims: Arc<Mutex<Vec<Ack>>>,
+    are_ignored: Arc<AtomicBool>,
+}
 
 impl DurabilityClaims {
     /// Records the claim in a node's ack trace event.
@@ -38,13 +42,20 @@ impl DurabilityClaims {
         let mut read = Fields::default();
         event.record(&mut read);
         let ack = read.ack().expect("an ack is told with all its numbers, each of its own size");
-        self.0.lock().push(ack);
+        if !self.are_ignored.load(Ordering::SeqCst) {
+            self.claims.lock().push(ack);
+        }
+    }
+
+    /// Records no more claims. They name no cluster, so those of a second one would be misread.
+    pub(crate) fn ignore(&self) {
+        self.are_ignored.store(true, Ordering::SeqCst);
     }
 
     /// Removes and returns all recorded claims.
     #[must_use]
     pub fn take(&self) -> Vec<Ack> {
-        std::mem::take(&mut *self.0.lock())
+        std::mem::take(&mut *self.claims.lock())
     }
 }
 

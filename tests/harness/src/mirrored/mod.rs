@@ -170,8 +170,8 @@ fn stir_once(source: &SourceBroker, random: &mut SmallRng) {
     }
 }
 
-/// Returns a mirror with short intervals, once the source answers.
-pub(crate) async fn connected(client: &Client, source: &SourceBroker) -> Arc<Mirror> {
+/// Returns the settings of a mirror with short intervals.
+pub(crate) fn options() -> MirrorOptions {
     let (mut options, ms) = (MirrorOptions::new("scripted".to_owned()), Duration::from_millis);
     options.replication_factor = Some(3);
     options.intervals = Intervals {
@@ -181,10 +181,16 @@ pub(crate) async fn connected(client: &Client, source: &SourceBroker) -> Arc<Mir
         stopped: ms(1_000),
         quiet: ms(500),
         call: ms(1_000),
+        roles: ms(500),
     };
+    options
+}
+
+/// Returns such a mirror, once the source answers.
+pub(crate) async fn connected(client: &Client, source: &SourceBroker) -> Arc<Mirror> {
     let source = SourceOptions::new(vec![ADDRESS.to_owned()], Arc::new(source.clone()));
     loop {
-        match Mirror::connect(source.clone(), client.clone(), options.clone()).await {
+        match Mirror::connect(source.clone(), client.clone(), options()).await {
             Ok(mirror) => return mirror,
             Err(_) => sleep(PAUSE).await,
         }

@@ -31,6 +31,7 @@ pub(crate) mod replaced_leaders;
 mod revocation;
 pub(crate) mod schemas;
 mod stale_catalog;
+mod standby;
 mod storm;
 mod storm_workloads;
 mod tenant_limits;

@@ -77,6 +77,7 @@ profiles! {
     Compaction = super::compaction::SCENARIO,
     Transactions = super::transactions::SCENARIO,
     Mirror = super::mirror::SCENARIO,
+    Standby = super::standby::SCENARIO,
     Schemas = super::schemas::SCENARIO,
     Queues = super::queues::SCENARIO,
     QueueLocks = super::queues::locks::SCENARIO,

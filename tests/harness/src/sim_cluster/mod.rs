@@ -9,6 +9,7 @@ mod conditional;
 mod control;
 mod convergence;
 mod file_damage;
+pub(crate) mod further;
 mod journal_rot;
 pub mod kafka;
 mod machine;
@@ -92,6 +93,8 @@ pub struct SimCluster {
     calls: Option<CallFaults>,
     pub(crate) refusals: Refusals,
     pub(crate) names: NameServer,
+    /// Leads Kafka's clients to the hosts of a further cluster.
+    own_hosts: NameServer,
     acks: DurabilityClaims,
     kafka_clients: KafkaClients,
     catalog: Mutex<topology::NewestCatalog>,
@@ -202,7 +205,8 @@ impl SimCluster {
             KafkaClients::None | KafkaClients::Half => (1..=self.nodes(), KAFKA_ATTEMPT),
         };
         // Call faults are implemented only for gRPC.
-        KafkaNodes::new(bootstrap, first, SimDial::new(CLIENTS, Purpose::Client, None), attempt)
+        let dial = SimDial::new(CLIENTS, Purpose::Client, None).with_names(self.own_hosts.clone());
+        KafkaNodes::new(bootstrap, first, dial, attempt)
     }
 
     /// Creates a Kafka client that follows these partitions.

@@ -30,7 +30,8 @@ impl Tiered {
     }
 
     async fn erase(&self, key: &'static str) -> Option<String> {
-        let erasure = KeyErasure { id: 1, at: at(0), key: key.into() };
+        let erasure =
+            KeyErasure { id: 1, at: at(0), scope: crate::admin::ErasureScope::Key(key.into()) };
         self.node.broker.erase_key(erasure, change().deadline).await.unwrap().pending
     }
 

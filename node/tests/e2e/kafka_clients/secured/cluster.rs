@@ -7,6 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::cluster::Program;
@@ -42,6 +43,25 @@ impl SecuredCluster {
     pub(crate) async fn start(settings: &[(&str, &str)]) -> Self {
         let _turn = only_development_cluster();
         let (folder, base_port) = (TempDir::new().unwrap(), free_base_port());
+        Self::start_in(folder, base_port, settings).await
+    }
+
+    /// Kills every process, and returns what starts the cluster again.
+    pub(crate) fn kill(self) -> impl AsyncFnOnce(&[(&str, &str)]) -> Self {
+        let Self { _process: process, base_port, folder, .. } = self;
+        let own = folder.path().display().to_string();
+        for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
+            let words = fs::read_to_string(entry.path().join("cmdline")).unwrap_or_default();
+            let id = entry.file_name().to_str().and_then(|id| Pid::from_raw(id.parse().ok()?));
+            if let Some(id) = id.filter(|_| words.contains(&own)) {
+                let _or_it_has_ended = kill_process(id, Signal::KILL);
+            }
+        }
+        drop(process);
+        async move |settings| Self::start_in(folder, base_port, settings).await
+    }
+
+    async fn start_in(folder: TempDir, base_port: u16, settings: &[(&str, &str)]) -> Self {
         let mut dev = Command::new(Program::Current.path());
         dev.args(["dev", "--secure", "--base-port", &base_port.to_string(), "--data"]);
         dev.arg(folder.path()).envs(settings.iter().copied());
@@ -106,7 +126,7 @@ impl SecuredCluster {
     }
 
     /// As [`Self::java_sasl`], for librdkafka and our own commands.
-    pub(super) fn librdkafka_sasl(&self, mechanism: &str) -> String {
+    pub(crate) fn librdkafka_sasl(&self, mechanism: &str) -> String {
         let ca = self.admin_file("ca.crt");
         format!("security.protocol=SASL_SSL\nssl.ca.location={ca}\nsasl.mechanism={mechanism}\n")
     }

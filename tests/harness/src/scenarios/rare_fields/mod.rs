@@ -38,6 +38,7 @@ mod records;
 mod rotation;
 mod schemas;
 mod shares;
+mod standby;
 mod topics;
 mod transactions;
 
@@ -112,7 +113,14 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     topics::inspect(caller, &topic).await?;
     transactions::write_and_abort(caller, &topic).await?;
     topics::compact(caller, &topic).await?;
+    Box::pin(beside_the_topic(caller, name)).await?;
+    topics::delete(caller, &topic).await
+}
+
+/// The steps of a round that do not use its topic.
+async fn beside_the_topic(caller: &mut FieldCaller, name: &str) -> Checked {
     mirror::import_and_promote(caller, name).await?;
+    standby::refuse_outside_of_a_pair(caller, name).await?;
     schemas::import_and_inherit(caller, name).await?;
     backup::read_shard(caller).await?;
     nodes::plan(caller).await?;
@@ -121,6 +129,5 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     access::limit(caller, name).await?;
     rotation::keep_and_end(caller, name).await?;
     rotation::revoke_and_unrevoke(caller, name).await?;
-    apps::publish_and_read(caller, name).await?;
-    topics::delete(caller, &topic).await
+    apps::publish_and_read(caller, name).await
 }

@@ -1,0 +1,261 @@
+//! Says what a failover would lose or repeat now. Writes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kafka_protocol::error::ResponseError;
+use waymark_client::{Admin, MirrorGroupState, MirrorState, MirrorTopic};
+use waymark_proto::v1 as wire;
+
+use crate::context::{Mirror, name_of, partition_of};
+use crate::error::Result;
+use crate::findings::FindingKind;
+use crate::group_survey::{GroupSurvey, by_name};
+use crate::options::MirrorOptions;
+use crate::source::PartitionOffsets;
+
+/// The records of a topic that only the source has.
+#[derive(Debug, Clone, serde::Serialize)]
+#[non_exhaustive]
+pub struct UncopiedRecords {
+    /// The topic.
+    pub topic: String,
+    /// The number of their offsets.
+    pub records: i64,
+    /// For how long the source may have had them.
+    pub lag_ms: Option<i64>,
+}
+
+/// The records that a group has finished at the source, and would get again.
+#[derive(Debug, Clone, serde::Serialize)]
+#[non_exhaustive]
+pub struct RepeatedWork {
+    /// The group.
+    pub group: String,
+    /// The number of their offsets. A queue also repeats what it has finished above its start.
+    pub records: i64,
+}
+
+/// What a failover would lose or repeat.
+#[derive(Debug, Clone, Default, serde::Serialize)]
+#[non_exhaustive]
+pub struct Drill {
+    /// The role and the term of each cluster of a pair, for people.
+    pub roles: Vec<String>,
+    /// Whether the source was asked. Otherwise all is as the mirror last reported it.
+    pub asked_source: bool,
+    /// The age of that report.
+    pub report_age_ms: Option<i64>,
+    /// The age of the last cut; `None` before the first.
+    pub offsets_age_ms: Option<i64>,
+    /// The topics that a failover promotes, and those that it lacks.
+    pub topics: Vec<UncopiedRecords>,
+    /// The groups with offsets in them.
+    pub groups: Vec<RepeatedWork>,
+    /// What the standby has yet to take of the main cluster's rights, schemas and settings.
+    pub catalog_changes: Vec<String>,
+    /// The topics that may still have a value which the main cluster has erased.
+    pub pending_erasures: Vec<String>,
+    /// What is wrong or unknown, each with its cure.
+    pub problems: BTreeSet<String>,
+    /// What is left out on purpose, and what the next cut waits for.
+    pub notes: BTreeSet<String>,
+}
+
+fn topic_problems(topic: &MirrorTopic) -> impl Iterator<Item = String> {
+    let missed = (topic.missed_records > 0).then(|| {
+        format!(
+            "{} offsets were skipped, or removed at the source before they were copied",
+            topic.missed_records
+        )
+    });
+    let unknown = (topic.state == MirrorState::Unknown).then(|| {
+        "the leader of a partition has not answered: see `waymark cluster health`".to_owned()
+    });
+    let all = topic.warnings.iter().cloned().chain(missed).chain(unknown);
+    all.map(|problem| format!("topic {}: {problem}", topic.name))
+}
+
+fn no_cut(options: &MirrorOptions) -> String {
+    let cure = match options.consistent_offsets {
+        true => "keep `waymark mirror run` running",
+        false => "set consistent_offsets = true in the mirror's file",
+    };
+    format!("no cut is complete, so offsets may be missing, or ahead of their output: {cure}")
+}
+
+impl Drill {
+    /// Reads what the destination knows of the topics that a mirror fills.
+    ///
+    /// # Errors
+    /// If the destination does not answer.
+    pub async fn of_last_report(admin: &Admin, options: &MirrorOptions) -> Result<Self> {
+        let (mut status, described) =
+            (admin.mirror_status().await?, admin.standby_calls().describe().await?);
+        let is_paired = status.pair.is_some();
+        status.topics.retain(|topic| {
+            topic.state != MirrorState::Promoted
+                && (is_paired
+                    || (topic.mirror == options.name && options.selects_topic(&topic.name)))
+        });
+        let is_own = |one: &&wire::DescribedReport| {
+            one.report
+                .as_ref()
+                .is_some_and(|report| is_paired || report.mirror_name == options.name)
+        };
+        let own = described.reports.iter().find(is_own);
+        let report = own.and_then(|own| own.report.clone()).unwrap_or_default();
+        let mut drill = Self {
+            report_age_ms: own.map(|own| own.age_ms),
+            offsets_age_ms: report.cut_age_ms,
+            pending_erasures: status.pair.map(|pair| pair.pending_erasures).unwrap_or_default(),
+            problems: status
+                .problems
+                .into_iter()
+                .chain(status.topics.iter().flat_map(topic_problems))
+                .collect(),
+            notes: status.notes.into_iter().collect(),
+            ..Self::default()
+        };
+        drill.problems.extend(
+            status.silent_nodes.iter().map(|node| format!("node {node} has not listed its groups")),
+        );
+        drill.problems.extend(report.cut_age_ms.is_none().then(|| no_cut(options)));
+        let delays =
+            report.findings.into_iter().filter(|finding| finding.kind() == FindingKind::Delay);
+        drill
+            .notes
+            .extend(delays.map(|delay| delay.text).filter(|text| !drill.problems.contains(text)));
+        let topics = status.topics.into_iter();
+        drill.topics = topics
+            .map(|one| UncopiedRecords {
+                topic: one.name,
+                records: one.lag_records,
+                lag_ms: one.lag_ms,
+            })
+            .collect();
+        let copied = status
+            .groups
+            .into_iter()
+            .filter(|group| is_paired || group.state != MirrorGroupState::Moved);
+        drill.groups = copied
+            .map(|one| RepeatedWork { group: one.group, records: one.behind_records })
+            .collect();
+        Ok(drill)
+    }
+
+    /// Notes that the source could not be asked.
+    pub fn note_unknown_source(&mut self, why: impl std::fmt::Display) {
+        self.problems
+            .insert(format!("what the source has taken since the last report is unknown: {why}"));
+    }
+
+    /// Adds a problem if records or offsets are older than this.
+    pub fn limit_lag(&mut self, most: Duration) {
+        let is_above =
+            |ms: Option<i64>| ms.is_some_and(|ms| u128::from(ms.unsigned_abs()) > most.as_millis());
+        let lagging = self.topics.iter().filter(|topic| is_above(topic.lag_ms));
+        self.problems.extend(
+            lagging.map(|one| format!("topic {}: it lags by more than {most:?}", one.topic)),
+        );
+        if is_above(self.offsets_age_ms) {
+            self.problems.insert(format!(
+                "the offsets are older than {most:?}: start `waymark mirror run`, or mend what the cut waits for"
+            ));
+        }
+    }
+}
+
+impl Mirror {
+    /// Replaces the figures of the last report by what the source has now.
+    ///
+    /// # Errors
+    /// If a side does not answer. The figures are then as they were.
+    pub async fn ask_source(&self, drill: &mut Drill) -> Result<()> {
+        let topics = self.filled_topics().await?;
+        let survey = Box::pin(self.survey_groups(&topics)).await;
+        let ends = Box::pin(self.read_ends(|_| true)).await?.ends;
+        let uncopied = Box::pin(self.uncopied_topics()).await?;
+        let omitted = Box::pin(self.omissions()).await?;
+        if let Some(catalog) = &self.catalog {
+            drill.catalog_changes = catalog.uncopied().await?;
+        } else if let Err(error) = self.source.sizes().await
+            && error.source_code() == Some(ResponseError::ClusterAuthorizationFailed)
+        {
+            let why = "the source lists only the groups that the mirror's user may describe, so \
+                others may be missing: grant it DESCRIBE on the cluster there";
+            drill.problems.insert(why.to_owned());
+        }
+        drill.asked_source = true;
+        drill.problems.extend(uncopied.iter().map(|(topic, why)| format!("topic {topic}: {why}")));
+        drill.notes.extend(omitted);
+        let is_known = |name: &str| {
+            topics.iter().any(|own| name_of(own) == name)
+                || uncopied.iter().any(|(other, _)| other == name)
+        };
+        let ends = ends.into_iter().filter(|(at, _)| is_known(&at.topic)).collect();
+        count_records(drill, &ends, &topics);
+        count_work(drill, survey, &topics);
+        Ok(())
+    }
+
+    /// Words the topics and groups that the mirror's settings leave out.
+    async fn omissions(&self) -> Result<Vec<String>> {
+        let mut omissions = Vec::new();
+        for name in
+            self.source.metadata(None).await?.topics.keys().filter(|name| !name.starts_with("__"))
+        {
+            if !self.options.selects_topic(name) {
+                omissions.push(format!("topic {name}: it is excluded, so a failover loses it"));
+            } else if self.options.ignores_output(name) {
+                omissions.push(format!(
+                    "topic {name}: no cut waits for it, so offsets may be ahead of it"
+                ));
+            }
+        }
+        let groups = self.source.groups().await.into_iter().flatten().flatten();
+        let excluded = groups.filter(|group| !self.options.groups.has(&group.name));
+        omissions.extend(excluded.map(|group| {
+            format!("group {:?}: it is excluded, so a failover loses its offsets", group.name)
+        }));
+        Ok(omissions)
+    }
+}
+
+fn count_records(drill: &mut Drill, ends: &PartitionOffsets, topics: &[wire::MirrorTopic]) {
+    let topics = by_name(topics);
+    let mut lacking: BTreeMap<&str, i64> = BTreeMap::new();
+    for (at, end) in ends {
+        let own = topics.get(&*at.topic).and_then(|topic| partition_of(topic, at.partition).ok());
+        *lacking.entry(&at.topic).or_default() +=
+            (end - own.map_or(0, |own| own.high_watermark)).max(0);
+    }
+    for known in &mut drill.topics {
+        known.records = lacking.remove(known.topic.as_str()).unwrap_or(0);
+    }
+    let missing = lacking.into_iter().map(|(topic, records)| UncopiedRecords {
+        topic: topic.to_owned(),
+        records,
+        lag_ms: None,
+    });
+    drill.topics.extend(missing);
+}
+
+fn count_work(drill: &mut Drill, survey: GroupSurvey, topics: &[wire::MirrorTopic]) {
+    let GroupSurvey { compared, failures, findings, hidden, .. } = survey;
+    drill
+        .problems
+        .extend(failures.iter().map(|error| format!("some offsets are unknown: {error}")));
+    drill.problems.extend(findings.into_iter().chain(hidden).map(|finding| finding.text));
+    let topics = by_name(topics);
+    let work =
+        compared.into_iter().filter(|compared| !compared.offsets.is_empty()).map(|compared| {
+            let repeated = compared.offsets.iter().filter_map(|(theirs, ours)| {
+                let own = partition_of(topics.get(&*theirs.at.topic)?, theirs.at.partition).ok()?;
+                let from = ours.as_ref().map_or(0, |ours| ours.offset).max(own.log_start_offset);
+                Some((theirs.offset.min(own.high_watermark) - from).max(0))
+            });
+            RepeatedWork { records: repeated.sum(), group: compared.group.name }
+        });
+    drill.groups = work.collect();
+}

@@ -1,0 +1,205 @@
+//! What a switch waits for: before the fence, so that it is short, and after it, so that nothing is
+//! lost.
+
+use std::time::Duration;
+
+use waymark_client::{AUDIT_TOPIC, GroupFilter, GroupType};
+use waymark_node_base::mutants;
+use waymark_proto::v1 as wire;
+use wire::change_pair_request::Change;
+
+use super::members::SeenCluster;
+use super::refused;
+use crate::context::{Mirror, partition_of};
+use crate::drill::Drill;
+use crate::error::{MirrorError, Result};
+use crate::group_survey::{ComparedGroup, TopicsByName, by_name};
+use crate::offset_rounds::OffsetRounds;
+
+/// The process counts as running while its last cut is younger than so many intervals.
+const FRESH_INTERVALS: u32 = 4;
+
+/// What an operator has decided about a switch.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct SwitchPlan {
+    /// The name of the cluster that becomes the main one.
+    pub to: String,
+    /// The topics that are not copied, and stay behind.
+    pub left_topics: Vec<String>,
+    /// Whether queues may repeat the records that they have finished above their start offsets.
+    pub accepts_repeats: bool,
+    /// How long each step may wait.
+    pub within: Duration,
+}
+
+fn waits(why: impl std::fmt::Display) -> MirrorError {
+    MirrorError::NotYet(why.to_string())
+}
+
+/// Says why a fenced cluster may still take a record or a commit.
+fn fence_obstacle(changing_topics: i32, unconfirmed_nodes: &[i32]) -> Option<String> {
+    let of_topics = (changing_topics > 0)
+        .then(|| format!("{changing_topics} topics have yet to take the fence"));
+    let of_nodes =
+        unconfirmed_nodes.first().map(|node| format!("node {node} has yet to confirm the fence"));
+    of_topics.or(of_nodes).filter(|_| !mutants::planted!("fence-not-awaited"))
+}
+
+/// Says which offset of a group differs. A queue starts at the log start at the earliest.
+fn offset_obstacle(compared: &ComparedGroup, topics: &TopicsByName<'_>) -> Option<String> {
+    let differing = compared.offsets.iter().find(|(theirs, ours)| {
+        let own = topics
+            .get(&*theirs.at.topic)
+            .and_then(|topic| partition_of(topic, theirs.at.partition).ok());
+        let Some((own, ours)) = own.zip(ours.as_ref()) else { return true };
+        let least = if compared.group.is_share { own.log_start_offset } else { 0 };
+        ours.offset.max(least) != theirs.offset.min(own.high_watermark).max(least)
+    });
+    let name = &compared.group.name;
+    differing.map(|(theirs, _)| {
+        format!("the offset of group {name:?} in {} is not copied yet", theirs.at)
+    })
+}
+
+/// One switch, from the main cluster to the standby that the mirror fills.
+pub(super) struct HandOver<'a> {
+    pub(super) mirror: &'a Mirror,
+    pub(super) plan: &'a SwitchPlan,
+    pub(super) rounds: OffsetRounds,
+}
+
+impl HandOver<'_> {
+    /// Fails until a fence would last only a moment.
+    pub(super) async fn check_before_fence(&self, main: &SeenCluster<'_>) -> Result<()> {
+        self.check_left_topics(main).await?;
+        let mut drill =
+            Box::pin(Drill::of_last_report(&self.mirror.admin, &self.mirror.options)).await?;
+        Box::pin(self.mirror.ask_source(&mut drill)).await?;
+        drill.limit_lag(FRESH_INTERVALS * self.mirror.options.intervals.offsets);
+        if let Some(problem) = drill.problems.first() {
+            return Err(waits(problem));
+        }
+        if let Some(topic) = drill.pending_erasures.first() {
+            return Err(waits(format_args!(
+                "the standby has yet to follow an erasure in topic {topic}"
+            )));
+        }
+        let listed = main
+            .admin()
+            .list_groups(&GroupFilter::default())
+            .await
+            .map_err(|error| main.failed(error))?;
+        if let Some(active) = listed.groups.iter().find(|group| group.members > 0) {
+            return Err(waits(format_args!(
+                "group {:?} has members at {}: stop them",
+                active.group,
+                main.name()
+            )));
+        }
+        self.check_repeats(main).await
+    }
+
+    async fn check_left_topics(&self, main: &SeenCluster<'_>) -> Result<()> {
+        let listed = main.admin().list_topics().await.map_err(|error| main.failed(error))?;
+        let mut names = listed.iter().map(|topic| &topic.name).filter(|name| *name != AUDIT_TOPIC);
+        let left = names.find(|name| {
+            !self.mirror.options.selects_topic(name) && !self.plan.left_topics.contains(name)
+        });
+        left.map_or(Ok(()), |name| {
+            Err(refused(format_args!(
+                "topic {name} is not copied, and would stay behind: let the mirror's file select \
+                 it, or name it with --leave"
+            )))
+        })
+    }
+
+    /// Refuses queues that have finished records above their start offsets.
+    async fn check_repeats(&self, main: &SeenCluster<'_>) -> Result<()> {
+        let (admin, options) = (main.admin(), &self.mirror.options);
+        let (_, types) = admin
+            .list_groups_with_types(&GroupFilter::default())
+            .await
+            .map_err(|error| main.failed(error))?;
+        let queues = types
+            .iter()
+            .filter(|(name, kind)| **kind == GroupType::Share && options.groups.has(name));
+        for (queue, _) in queues.filter(|_| !self.plan.accepts_repeats) {
+            let lag = admin.share_group_lag(queue).await.map_err(|error| main.failed(error))?.lag;
+            for own in lag.partitions.iter().filter(|own| options.selects_topic(&own.at.topic)) {
+                let Some(start) = own.committed else { continue };
+                let unknown = || waits(format_args!("the leader of {} has not answered", own.at));
+                let (end, unfinished) = own.high_watermark.zip(own.records).ok_or_else(unknown)?;
+                let finished = end - start.max(own.log_start.unwrap_or(0)) - unfinished;
+                if finished > 0 {
+                    return Err(refused(format_args!(
+                        "queue {queue:?} would get up to {finished} finished records of {} again: let \
+                         it finish those before them, or give --accept-repeats",
+                        own.at
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Fences the main cluster, and fails until the standby has all that it has.
+    pub(super) async fn check_after_fence(&mut self, main: &mut SeenCluster<'_>) -> Result<()> {
+        let fence = Change::Step(wire::PairStep::Fence.into());
+        let unconfirmed = main.admin().standby_calls().change(self.mirror.term(), fence).await;
+        let unconfirmed = unconfirmed.map_err(|error| main.failed(error))?;
+        main.refresh().await?;
+        fence_obstacle(main.described.changing_topics, &unconfirmed)
+            .map_or(Ok(()), |why| Err(waits(why)))?;
+        main.check_no_transaction().await?;
+        self.check_left_topics(main).await?;
+        // The process would do the same, but only with its next round.
+        Box::pin(self.mirror.copy_offsets(&mut self.rounds)).await?;
+        Box::pin(self.check_copy()).await?;
+        self.check_repeats(main).await
+    }
+
+    async fn check_copy(&self) -> Result<()> {
+        let mirror = self.mirror;
+        let (ends, topics) =
+            (mirror.read_ends(|_| true).await?.ends, mirror.filled_topics().await?);
+        let by_name = by_name(&topics);
+        for (at, end) in &ends {
+            let topic = by_name
+                .get(&*at.topic)
+                .ok_or_else(|| waits(format_args!("{at} is not copied yet")))?;
+            let own = partition_of(topic, at.partition)?;
+            if own.problem.is_some() || own.needs_verify {
+                return Err(refused(format_args!("{at}: {}", own.warning)));
+            }
+            if own.high_watermark != *end {
+                return Err(waits(format_args!(
+                    "{at} is copied up to offset {} of {end}",
+                    own.high_watermark
+                )));
+            }
+        }
+        let mut survey = mirror.survey_groups(&topics).await;
+        survey.failures.pop().map_or(Ok(()), Err)?;
+        let of_offsets =
+            survey.compared.iter().find_map(|compared| offset_obstacle(compared, &by_name));
+        of_offsets
+            .or(survey.hidden.pop().map(|hidden| hidden.text))
+            .map_or(Ok(()), |why| Err(waits(why)))?;
+        let Some(catalog) = &mirror.catalog else { return Ok(()) };
+        catalog.copy().await?.pop().map_or(Ok(()), |omission| Err(refused(omission)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_standby_is_promoted_while_a_partition_or_a_node_may_lack_the_fence() {
+        mutants::holds_unless("fence-not-awaited", || {
+            fence_obstacle(1, &[]).is_some() && fence_obstacle(0, &[2]).is_some()
+        });
+        assert_eq!(fence_obstacle(0, &[]), None);
+    }
+}

@@ -1,0 +1,224 @@
+//! Reaches one cluster of a pair, reads its role, and changes it.
+
+use std::time::Duration;
+
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, sleep, timeout};
+use waymark_client::{Admin, Client, ClientConfig, ErrorCode};
+use waymark_proto::v1 as wire;
+use wire::PairRole;
+use wire::change_pair_request::Change;
+
+use crate::catalog_snapshot::CatalogSnapshot;
+use crate::context::patiently;
+use crate::error::{MirrorError, Result};
+use crate::source::SourceOptions;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How to reach a cluster of a pair.
+#[derive(Debug)]
+pub struct PairedCluster {
+    pub(super) name: String,
+    config: ClientConfig,
+    pub(super) kafka: SourceOptions,
+    client: OnceCell<Client>,
+}
+
+/// A cluster that has answered.
+#[derive(Debug, Clone)]
+pub(super) struct SeenCluster<'a> {
+    pub(super) cluster: &'a PairedCluster,
+    pub(super) client: Client,
+    pub(super) state: wire::PairState,
+    /// The rest of its answer.
+    pub(super) described: wire::DescribePairResponse,
+}
+
+impl PairedCluster {
+    /// `config` is for its gRPC port, and `kafka` for its port for Kafka's clients.
+    #[must_use]
+    pub fn new(name: String, config: ClientConfig, kafka: SourceOptions) -> Self {
+        Self { name, config, kafka, client: OnceCell::new() }
+    }
+
+    /// Adds this cluster's name to an error.
+    pub(super) fn failed(&self, cause: MirrorError) -> MirrorError {
+        MirrorError::At { cluster: self.name.clone(), cause: Box::new(cause) }
+    }
+
+    pub(super) async fn see(&self, within: Duration) -> Result<SeenCluster<'_>> {
+        let seen = async {
+            let client =
+                self.client.get_or_try_init(|| Client::connect(self.config.clone())).await?;
+            let mut described = client.admin().standby_calls().describe().await?;
+            let state = described.state.take().unwrap_or_default();
+            Ok(SeenCluster { cluster: self, client: client.clone(), state, described })
+        };
+        let seen = timeout(within, Box::pin(seen)).await.map_err(|_| MirrorError::Silent);
+        seen.and_then(|seen| seen.map_err(MirrorError::Cluster)).map_err(|error| self.failed(error))
+    }
+}
+
+/// Words the role of each cluster, or why it is unknown.
+pub(super) fn roles_text(seen: &[Result<SeenCluster<'_>>]) -> String {
+    let each = seen
+        .iter()
+        .map(|seen| seen.as_ref().map_or_else(ToString::to_string, SeenCluster::role_text));
+    Vec::from_iter(each).join(", and ")
+}
+
+impl SeenCluster<'_> {
+    pub(super) fn name(&self) -> &str {
+        &self.cluster.name
+    }
+
+    pub(super) fn role(&self) -> PairRole {
+        self.state.role()
+    }
+
+    pub(super) fn admin(&self) -> Admin {
+        self.client.admin()
+    }
+
+    pub(super) fn role_text(&self) -> String {
+        let (name, term) = (self.name(), self.state.term);
+        match self.role() {
+            PairRole::Unspecified => format!("{name} is in no pair"),
+            PairRole::Main => format!("{name} is the main cluster of term {term}"),
+            PairRole::Standby => format!("{name} is the standby of term {term}"),
+            PairRole::Fenced => format!("{name} is fenced in term {term}"),
+        }
+    }
+
+    /// Names this cluster in the error of one of its calls.
+    pub(super) fn failed(&self, error: waymark_client::Error) -> MirrorError {
+        self.cluster.failed(MirrorError::Cluster(error))
+    }
+
+    /// Returns whether this cluster takes another for its peer.
+    pub(super) fn names_as_peer(&self, other: &Self) -> bool {
+        self.state.peer.as_ref().is_some_and(|peer| peer.cluster_id == other.state.cluster_id)
+    }
+
+    /// Returns whether the other cluster is this one's standby.
+    pub(super) fn feeds(&self, other: &Self) -> bool {
+        self.names_as_peer(other)
+            && other.names_as_peer(self)
+            && self.state.term == other.state.term
+            && self.role() != PairRole::Standby
+            && other.role() == PairRole::Standby
+    }
+
+    /// Returns whether this is the main cluster of a later term than its peer's.
+    pub(super) fn supersedes(&self, other: &Self) -> bool {
+        self.names_as_peer(other)
+            && other.names_as_peer(self)
+            && self.role() == PairRole::Main
+            && self.state.term > other.state.term
+    }
+
+    pub(super) fn has_failed_over(&self) -> bool {
+        self.role() == PairRole::Main && self.described.last_copied_id.is_some()
+    }
+
+    /// Returns this cluster as its peer stores it, in this term.
+    pub(super) fn as_peer(&self, term: i64, id_ceiling: i32) -> wire::PairPeer {
+        wire::PairPeer {
+            cluster_id: self.state.cluster_id.clone(),
+            name: self.name().to_owned(),
+            term,
+            id_ceiling,
+        }
+    }
+
+    pub(super) fn id_ceiling(&self) -> i32 {
+        self.state.peer.as_ref().map_or(0, |peer| peer.id_ceiling)
+    }
+
+    pub(super) async fn refresh(&mut self) -> Result<()> {
+        self.described =
+            self.admin().standby_calls().describe().await.map_err(|error| self.failed(error))?;
+        self.state = self.described.state.take().unwrap_or_default();
+        Ok(())
+    }
+
+    pub(super) async fn snapshot(&self) -> Result<CatalogSnapshot> {
+        let calls = self.admin().standby_calls();
+        let read =
+            patiently(self.client.config().api_timeout, || CatalogSnapshot::read(&calls)).await;
+        read.map_err(|error| self.cluster.failed(error))
+    }
+
+    /// Makes a change in the term that was seen, which leads to this role and term.
+    pub(super) async fn take_role(
+        &mut self,
+        change: Change,
+        role: PairRole,
+        term: i64,
+    ) -> Result<()> {
+        let changed = self.admin().standby_calls().change(self.state.term, change).await;
+        if let Err(error) = &changed
+            && !error.is(ErrorCode::PolicyViolation)
+        {
+            return Err(self.failed(error.clone()));
+        }
+        self.refresh().await?;
+        // A retry is refused if its first attempt has succeeded.
+        let has_role = (self.role(), self.state.term) == (role, term);
+        changed.err().filter(|_| !has_role).map_or(Ok(()), |error| Err(self.failed(error)))
+    }
+
+    /// Like [`Self::take_role`], for a change without parameters.
+    pub(super) async fn step(&mut self, step: wire::PairStep, role: PairRole) -> Result<()> {
+        let term = self.state.term + i64::from(step != wire::PairStep::Fence);
+        self.take_role(Change::Step(step.into()), role, term).await
+    }
+
+    /// Waits until every partition has taken the cluster's role.
+    pub(super) async fn await_partitions(&mut self, within: Duration) -> Result<()> {
+        let deadline = Instant::now() + within;
+        while self.described.changing_topics > 0 {
+            if Instant::now() >= deadline {
+                return Err(self.cluster.failed(MirrorError::NotYet(format!(
+                    "{} topics have yet to take its role: see `waymark cluster health`",
+                    self.described.changing_topics
+                ))));
+            }
+            sleep(POLL_INTERVAL).await;
+            self.refresh().await?;
+        }
+        Ok(())
+    }
+
+    /// Fails while a transaction may still add a marker or commit an offset.
+    pub(super) async fn check_no_transaction(&self) -> Result<()> {
+        let listed =
+            self.admin().list_transactions(false).await.map_err(|error| self.failed(error))?;
+        let why = match (listed.total, listed.silent_nodes.first()) {
+            (0, None) => return Ok(()),
+            (0, Some(node)) => format!("node {node} has not listed its transactions"),
+            (open, _) => format!(
+                "{open} transactions are open: `waymark transaction abort` ends one before its timeout"
+            ),
+        };
+        Err(self.cluster.failed(MirrorError::NotYet(why)))
+    }
+}
+
+/// Repeats a step for as long as its failure may pass, and lets `waiting` hear of each.
+pub(super) async fn until(
+    deadline: Instant,
+    waiting: &mut dyn FnMut(&str),
+    mut step: impl AsyncFnMut() -> Result<()>,
+) -> Result<()> {
+    loop {
+        match step().await {
+            Err(error) if error.may_pass() && Instant::now() < deadline => {
+                waiting(&error.to_string())
+            }
+            outcome => return outcome,
+        }
+        sleep(2 * POLL_INTERVAL).await;
+    }
+}

@@ -1,0 +1,230 @@
+//! Makes the former main cluster the standby after a failover. Never truncates, and never replays:
+//! it saves what only that cluster has, and then deletes the topics that have diverged.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde_json::json;
+use tokio::time::Instant;
+use waymark_client::{AUDIT_TOPIC, SchemaKey};
+use waymark_proto::v1 as wire;
+use wire::change_pair_request::Change;
+use wire::{CatalogRowKind as Kind, PairRole, PairStep};
+
+use super::members::{SeenCluster, roles_text, until};
+use super::saving::{SaveFolder, SavedFile};
+use super::stranded::{SavedTopic, restore_schemas, save_topic};
+use super::{ClusterPair, refused};
+use crate::catalog_snapshot::{CatalogSnapshot, RowStep};
+use crate::context::{id_of, name_of};
+use crate::error::Result;
+
+/// The topics that one call describes.
+const DESCRIBED_AT_ONCE: usize = 500;
+
+/// The outcome of a rejoin.
+#[derive(Debug, Clone, Default, serde::Serialize)]
+#[non_exhaustive]
+pub struct Rejoined {
+    /// Whether the former main cluster is the standby now. If not, topics have diverged.
+    pub is_standby: bool,
+    /// The role and the term of each cluster, for people.
+    pub roles: Vec<String>,
+    /// The topics that the main cluster continues.
+    pub adopted: Vec<String>,
+    /// The topics that are copied anew.
+    pub diverged: Vec<SavedTopic>,
+    /// The topics that the mirror does not select. They stay, and take no records.
+    pub left: Vec<String>,
+    /// The ids of the schemas that the main cluster has got.
+    pub restored_schemas: Vec<i32>,
+    /// A sentence for each right, setting, erasure or schema that the main cluster may have lost.
+    pub lost_changes: Vec<String>,
+    /// The file that has those sentences, and the schemas that were not restored.
+    pub changes_file: Option<String>,
+}
+
+/// A topic of the former main cluster, and the one that was promoted from it.
+#[derive(Debug, Clone)]
+pub(super) struct SharedTopic {
+    old_id: Bytes,
+    new_id: Bytes,
+}
+
+/// Returns, by name, the topics of `old` that `new` has copied and promoted.
+pub(super) async fn shared_topics(
+    new: &SeenCluster<'_>,
+    old: &SeenCluster<'_>,
+) -> Result<BTreeMap<String, SharedTopic>> {
+    let listed = old.admin().list_topics().await.map_err(|error| old.failed(error))?;
+    let ids = BTreeMap::from_iter(listed.into_iter().map(|topic| (topic.name, topic.id)));
+    let promoted =
+        new.admin().mirror_calls().describe(&[]).await.map_err(|error| new.failed(error))?;
+    let shared = |topic: &wire::MirrorTopic| {
+        let source =
+            topic.source.as_ref().filter(|source| source.cluster_id == old.state.cluster_id)?;
+        let old_id = Some(source.topic_id.clone())
+            .filter(|id| ids.get(name_of(topic)).is_some_and(|own| own.0 == id[..]))?;
+        Some((name_of(topic).to_owned(), SharedTopic { old_id, new_id: id_of(topic) }))
+    };
+    Ok(promoted.iter().filter_map(shared).collect())
+}
+
+/// Makes the fenced cluster the standby of `new`, in one entry.
+pub(super) async fn become_standby(
+    old: &mut SeenCluster<'_>,
+    new: &SeenCluster<'_>,
+    mirror_name: &str,
+    adopted: Vec<SharedTopic>,
+    deleted_topic_ids: Vec<Bytes>,
+) -> Result<()> {
+    let adopt = |SharedTopic { old_id, new_id }| {
+        let (mirror_name, cluster_id) = (mirror_name.to_owned(), new.state.cluster_id.clone());
+        let source = wire::MirrorSource { mirror_name, cluster_id, topic_id: new_id };
+        wire::AdoptTopic { topic_id: old_id, expected_version: 0, source: Some(source) }
+    };
+    let (term, adopted) = (new.state.term, adopted.into_iter().map(adopt).collect());
+    let change = wire::BecomeStandby {
+        peer: Some(new.as_peer(term, new.id_ceiling())),
+        adopted,
+        deleted_topic_ids,
+    };
+    old.take_role(Change::BecomeStandby(change), PairRole::Standby, term).await
+}
+
+/// Words how the catalogs differ. Nothing shows on which side of the failover a row has changed.
+fn lost_changes(old: (&str, &CatalogSnapshot), new: (&str, &CatalogSnapshot)) -> Vec<String> {
+    let ((old, of_old), (new, of_new)) = (old, new);
+    let words =
+        of_new.steps_to(of_old).into_iter().filter_map(|(step, row)| match (step, row.kind()) {
+            (_, Kind::Schema | Kind::Registry) => None,
+            (RowStep::Add | RowStep::Change, Kind::Erasure) => {
+                Some(format!("{new} may lack {}: erase the key there again", row.text))
+            }
+            (RowStep::Add, _) => Some(format!("only {old} has {}", row.text)),
+            (RowStep::Change, _) => Some(format!("{old} and {new} differ in {}", row.text)),
+            (RowStep::Remove, Kind::Right | Kind::Password) => {
+                Some(format!("only {new} has {}, which {old} may have removed", row.text))
+            }
+            (RowStep::Remove, _) => None,
+        });
+    words.collect()
+}
+
+impl ClusterPair {
+    /// Saves what only the former main cluster has, and makes it the standby. If topics have
+    /// diverged, it does so only with `replaces`. `waiting` hears what it waits for.
+    ///
+    /// # Errors
+    /// If there was no failover, a transaction stays open for `within`, or a file is not saved.
+    pub async fn rejoin(
+        &self,
+        folder: &mut dyn SaveFolder,
+        replaces: bool,
+        within: Duration,
+        waiting: &mut dyn FnMut(&str),
+    ) -> Result<Rejoined> {
+        let mut both = self.see_both(None).await?;
+        both.sort_by_key(|cluster| (cluster.state.term, cluster.role() == PairRole::Main));
+        let [mut old, new] = both;
+        let mut outcome = Rejoined {
+            is_standby: new.has_failed_over() && new.feeds(&old),
+            ..Rejoined::default()
+        };
+        if !outcome.is_standby {
+            if !(new.has_failed_over() && new.supersedes(&old) && old.role() != PairRole::Standby) {
+                let roles = roles_text(&[Ok(new), Ok(old)]);
+                return Err(refused(format_args!(
+                    "only the former main cluster of a failover rejoins, but {roles}"
+                )));
+            }
+            old.step(PairStep::Fence, PairRole::Fenced).await?;
+            old.await_partitions(within).await?;
+            until(Instant::now() + within, waiting, async || old.check_no_transaction().await)
+                .await?;
+            Box::pin(save_catalog(&old, &new, folder, &mut outcome)).await?;
+            let (adopted, deleted) =
+                Box::pin(self.save_topics(&old, &new, folder, &mut outcome)).await?;
+            outcome.is_standby = replaces || deleted.is_empty();
+            if outcome.is_standby {
+                become_standby(&mut old, &new, &self.options.name, adopted, deleted).await?;
+            }
+        }
+        outcome.roles = vec![new.role_text(), old.role_text()];
+        Ok(outcome)
+    }
+
+    /// Returns the topics to adopt, and the ids of those to delete.
+    async fn save_topics(
+        &self,
+        old: &SeenCluster<'_>,
+        new: &SeenCluster<'_>,
+        folder: &mut dyn SaveFolder,
+        outcome: &mut Rejoined,
+    ) -> Result<(Vec<SharedTopic>, Vec<Bytes>)> {
+        let mirror = self.mirror(new, old).await?;
+        let mut shared = shared_topics(new, old).await?;
+        let copied =
+            new.admin().standby_calls().copied_ends().await.map_err(|error| new.failed(error))?;
+        let copied = BTreeMap::from_iter(copied.into_iter().map(|one| (one.topic, one.ends)));
+        let listed = old.admin().list_topics().await.map_err(|error| old.failed(error))?;
+        let all = listed.into_iter().map(|topic| topic.name).filter(|name| name != AUDIT_TOPIC);
+        let names;
+        (names, outcome.left) = all.partition::<Vec<_>, _>(|name| self.options.selects_topic(name));
+        let (mut adopted, mut deleted) = (Vec::new(), Vec::new());
+        for some in names.chunks(DESCRIBED_AT_ONCE) {
+            for topic in mirror.calls.describe(some).await.map_err(|error| old.failed(error))? {
+                let (name, continued) = (name_of(&topic), shared.remove(name_of(&topic)));
+                let ends = copied.get(name).filter(|_| continued.is_some()).map(Vec::as_slice);
+                match save_topic(&mirror, &topic, ends, folder).await? {
+                    Some(saved) => {
+                        outcome.diverged.push(saved);
+                        deleted.push(id_of(&topic));
+                    }
+                    None => {
+                        outcome.adopted.push(name.to_owned());
+                        adopted.extend(continued);
+                    }
+                }
+            }
+        }
+        Ok((adopted, deleted))
+    }
+}
+
+async fn save_catalog(
+    old: &SeenCluster<'_>,
+    new: &SeenCluster<'_>,
+    folder: &mut dyn SaveFolder,
+    outcome: &mut Rejoined,
+) -> Result<()> {
+    let (of_old, of_new) = (old.snapshot().await?, new.snapshot().await?);
+    let refused;
+    (outcome.restored_schemas, refused) = restore_schemas(new, &of_old, &of_new).await?;
+    outcome.lost_changes = lost_changes((old.name(), &of_old), (new.name(), &of_new));
+    outcome.lost_changes.extend(new.described.pending_erasures.iter().map(|erasure| {
+        format!(
+            "{} has not followed an erasure in topic {}: erase the key there again",
+            new.name(),
+            erasure.topic
+        )
+    }));
+    let mut file = SavedFile::new(folder);
+    for change in &outcome.lost_changes {
+        file.add(&json!({ "change": change }).to_string()).await?;
+    }
+    for (id, why) in refused {
+        let found = old
+            .admin()
+            .schema_verbatim(SchemaKey::Id(id))
+            .await
+            .map_err(|error| old.failed(error))?;
+        let (kind, text) = (found.definition.schema_type.name(), found.definition.text);
+        let line = json!({ "change": why, "id": id, "type": kind, "schema": text, "dependencies": found.dependencies });
+        file.add(&line.to_string()).await?;
+        outcome.lost_changes.push(why);
+    }
+    outcome.changes_file = file.finish(&format!("term-{}.changes.jsonl", old.state.term)).await?;
+    Ok(())
+}

@@ -1,0 +1,91 @@
+//! The calls with which `waymark standby` and `waymark mirror` keep a pair, in generated messages.
+
+use tonic::transport::Channel;
+use waymark_proto::v1 as wire;
+use wire::standby_service_client::StandbyServiceClient;
+
+use super::Admin;
+use super::access::call;
+use crate::connections::NodeLink;
+use crate::error::Result;
+
+/// The standby service of a cluster. All calls are retried.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct StandbyCalls(Admin);
+
+pub(super) fn service(link: &NodeLink) -> StandbyServiceClient<Channel> {
+    StandbyServiceClient::new(link.channel.clone())
+        .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
+}
+
+impl Admin {
+    /// Returns the calls of `waymark standby`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn standby_calls(&self) -> StandbyCalls {
+        StandbyCalls(self.clone())
+    }
+}
+
+#[allow(clippy::missing_errors_doc, reason = "standby.proto names the failures of each call")]
+impl StandbyCalls {
+    /// Describes the cluster's role, and the reports of its mirrors.
+    pub async fn describe(&self) -> Result<wire::DescribePairResponse> {
+        Ok(call!(
+            self.0,
+            "describing the pair",
+            describe_pair,
+            wire::DescribePairRequest::default()
+        ))
+    }
+
+    /// Returns how far the cluster had copied each topic at its failover.
+    pub async fn copied_ends(&self) -> Result<Vec<wire::CopiedEnds>> {
+        let request = wire::DescribePairRequest { with_copied_ends: true };
+        Ok(call!(self.0, "describing the pair", describe_pair, request).copied_ends)
+    }
+
+    /// Changes the pair, and returns the running nodes that may not know of that yet. The retry of
+    /// a change of the role is refused if its first attempt has succeeded.
+    pub async fn change(
+        &self,
+        term: i64,
+        change: wire::change_pair_request::Change,
+    ) -> Result<Vec<i32>> {
+        let request = wire::ChangePairRequest { term, change: Some(change) };
+        Ok(call!(self.0, "changing the pair", change_pair, request).unconfirmed_nodes)
+    }
+
+    /// Returns a page of the catalog.
+    pub async fn export(
+        &self,
+        request: wire::ExportCatalogRequest,
+    ) -> Result<wire::ExportCatalogResponse> {
+        Ok(call!(self.0, "exporting the catalog", export_catalog, request))
+    }
+
+    /// Imports a part of a catalog, and returns a sentence for each row that is left out.
+    pub async fn import(&self, request: wire::ImportCatalogRequest) -> Result<Vec<String>> {
+        Ok(call!(self.0, "importing the catalog", import_catalog, request).omissions)
+    }
+
+    /// Stores a mirror's report.
+    pub async fn report(&self, term: i64, report: wire::MirrorReport) -> Result<()> {
+        let request = wire::ReportMirrorRequest { term, report: Some(report) };
+        call!(self.0, "storing the mirror's report", report_mirror, request);
+        Ok(())
+    }
+
+    /// Imports the start offsets of a share group, and returns for each whether it was taken.
+    pub async fn import_starts(&self, starts: wire::ImportOffsetsRequest) -> Result<Vec<bool>> {
+        let request = wire::ImportStartOffsetsRequest { starts: Some(starts) };
+        Ok(call!(self.0, "importing start offsets", import_start_offsets, request).imported)
+    }
+
+    /// Deletes offsets of a standby, or a whole group.
+    pub async fn delete_offsets(&self, request: wire::DeleteCopiedOffsetsRequest) -> Result<()> {
+        call!(self.0, "deleting copied offsets", delete_copied_offsets, request);
+        Ok(())
+    }
+}

@@ -1,0 +1,310 @@
+//! The rights that a pair needs, and what its standby and its fenced cluster refuse. Whoever copies
+//! a catalog reads or writes every right, so only a super user may.
+
+use std::collections::BTreeSet;
+
+use tokio::time::Instant;
+use waymark_macros::boxed;
+use waymark_node_base::mutants;
+use waymark_node_config::{AuthMode, AuthSection};
+use waymark_node_state::groups::Actor;
+use waymark_node_state::mirror::ImportOffsets;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, TopicPartition};
+use waymark_proto::mirror::MirrorProblemKind;
+use waymark_proto::printable::printable;
+use waymark_proto::tls::CertificateId;
+
+use super::Operation::{Alter, Describe, Read};
+use super::{Guard, Resource, USER, is_super_user};
+use crate::admin::NamedTopic;
+use crate::mirror::of_mirror;
+use crate::refusal::failure;
+use crate::standby::{
+    CatalogImport, CatalogPage, CopiedRow, MirrorFinding, MirrorReport, PairChange, PairRole,
+    PairView, Standby,
+};
+
+/// Words a change for the history.
+fn change_text(change: &PairChange) -> String {
+    match change {
+        PairChange::BecomeMain(peer) => {
+            format!("pair the cluster with its standby {:?}", peer.name)
+        }
+        PairChange::BecomeStandby { peer, deleted, .. } => format!(
+            "become the standby of {:?}, and delete {} diverged topics",
+            peer.name,
+            deleted.len()
+        ),
+        PairChange::FailOver { .. } => "promote the standby by a failover".to_owned(),
+        PairChange::TakeOver => "promote the standby by a switch".to_owned(),
+        PairChange::Fence => "fence the cluster".to_owned(),
+        PairChange::RaiseTerm => "cancel the switch to this standby".to_owned(),
+        PairChange::LiftFence => "lift the fence of the cluster".to_owned(),
+        PairChange::Unpair => "unpair the cluster".to_owned(),
+        PairChange::RestoreSchema(schema) => {
+            format!("restore schema {} in subject {:?}", schema.id, schema.subject)
+        }
+        PairChange::ConfirmErasure(topic, _) | PairChange::NoteErasure(topic) => {
+            format!("confirm an erasure in topic {topic}")
+        }
+        PairChange::Import(_) | PairChange::Report(_) => "copy from the main cluster".to_owned(),
+    }
+}
+
+/// Takes out the revocations of these certificates, and returns a sentence for each.
+fn omit_revocations(import: &mut CatalogImport, in_use: &BTreeSet<CertificateId>) -> Vec<String> {
+    let is_omitted =
+        |key: &[u8]| CopiedRow::revoked_certificate(key).filter(|id| in_use.contains(id));
+    let mut omissions = Vec::new();
+    if !mutants::planted!("own-certificate-revoked") {
+        let omitted = import.changes.extract_if(.., |(key, _)| is_omitted(key).is_some());
+        omissions.extend(omitted.filter_map(|(key, _)| is_omitted(&key)).map(|id| {
+            format!(
+                "the main cluster has revoked certificate {id}, but the mirror or a node of the \
+                 standby uses it, so it is not revoked there: replace it"
+            )
+        }));
+    }
+    omissions
+}
+
+#[allow(clippy::missing_errors_doc, reason = "standby.proto names the failures of each call")]
+impl Guard {
+    /// Returns why the cluster takes no changes from clients, if it is a standby or fenced.
+    pub(super) fn role_refusal(&self) -> Option<Failure> {
+        self.parts().store.pair_role()?.refusal().map(of_mirror)
+    }
+
+    /// Refuses a change of records, groups or offsets at a standby or a fenced cluster.
+    pub(super) fn check_main(&self) -> Result<(), Failure> {
+        self.role_refusal().map_or(Ok(()), Err)
+    }
+
+    /// The password of a super user is each cluster's own.
+    pub(super) fn check_password_change(&self, user: &str) -> Result<(), Failure> {
+        let is_local = is_super_user(self.control.settings(), &format!("{USER}{user}"));
+        if is_local { Ok(()) } else { self.check_main() }
+    }
+
+    /// A standby deletes only a topic whose copy has stopped for good, so that it can begin again.
+    pub(super) async fn check_deletion(
+        &self,
+        topic: &NamedTopic,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        use MirrorProblemKind::{Deleted, Diverged, Recreated};
+        if self.parts().store.pair_role() != Some(PairRole::Standby) {
+            return Ok(());
+        }
+        let admin = &self.parts().admin;
+        let id = admin.topic(topic).await?.id;
+        let described = admin.describe_mirrors(Some(vec![id]), deadline).await?;
+        let mut stops = described
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .filter_map(|one| one.progress.stop);
+        let has_ended =
+            stops.any(|stop| [Deleted, Diverged, Recreated].map(i32::from).contains(&stop.kind));
+        let is_own = admin.topic_mirror(id).is_none_or(|mirror| mirror.is_promoted);
+        if has_ended || is_own { Ok(()) } else { self.check_main() }
+    }
+
+    fn standby(&self, change: Option<&str>) -> Result<Standby, Failure> {
+        let standby = self.parts().store.standby(change.map(|change| self.record(change)));
+        standby.ok_or_else(|| failure(FailureCode::Unsupported, "this node cannot be in a pair"))
+    }
+
+    /// Refuses all but super users, even where the ACLs are only reported.
+    pub(super) fn check_super_user(&self) -> Result<(), Failure> {
+        if self.is_exempt {
+            return Ok(());
+        }
+        let principal = printable(self.caller.login.principal());
+        let why = format!("{principal} may not change or copy a pair: add it to auth.super_users");
+        self.control.audit.denied(&self.caller, Resource::CLUSTER.name, &why, true);
+        Err(failure(FailureCode::PermissionDenied, why))
+    }
+
+    /// Returns the role and the reports, without what the caller may not describe.
+    #[boxed]
+    pub async fn describe_pair(&self, deadline: Instant) -> Result<PairView, Failure> {
+        let standby = self.standby(None)?;
+        let mut view = standby.describe(deadline).await?;
+        let may_describe = |resource: Resource<'_>| self.may(Describe, resource) == Ok(true);
+        let is_operator = may_describe(Resource::OPERATIONS);
+        let is_shown = |topic: &String| may_describe(Resource::topic(topic));
+        view.pending_erasures.retain(|(topic, _)| is_shown(topic));
+        let facts = view.state.membership.as_mut().and_then(|own| own.failover.as_mut());
+        facts.into_iter().for_each(|facts| facts.copied_ends.retain(|(topic, _)| is_shown(topic)));
+        if !is_operator {
+            view.reports.retain(|report| {
+                standby.topics_of(report).is_ok_and(|all| all.iter().any(is_shown))
+            });
+        }
+        for report in &mut view.reports {
+            report.findings.retain(|MirrorFinding { topic, group, .. }| {
+                (topic.is_empty() || is_shown(topic))
+                    && (group.is_empty() || may_describe(Resource::group(group)))
+                    && (is_operator || !topic.is_empty() || !group.is_empty())
+            });
+        }
+        Ok(view)
+    }
+
+    /// Changes the pair, and returns the running nodes that may not know of that yet.
+    #[boxed]
+    pub async fn change_pair(
+        &self,
+        term: u64,
+        mut change: PairChange,
+        deadline: Instant,
+    ) -> Result<Vec<NodeId>, Failure> {
+        self.check_super_user()?;
+        if let PairChange::RestoreSchema(schema) = &mut change {
+            schema.author = self.caller.login.principal().to_string();
+        }
+        let what = change_text(&change);
+        let standby = self.standby(Some(&what))?;
+        self.logging(&what, standby.change(term, change, deadline)).await?;
+        Ok(standby.announce(deadline).await)
+    }
+
+    /// Returns a page of the catalog, with the section `[auth]`. `has_tls` is of the connection.
+    #[boxed]
+    pub async fn export_catalog(
+        &self,
+        version: &str,
+        after_key: &[u8],
+        has_tls: bool,
+        deadline: Instant,
+    ) -> Result<(CatalogPage, AuthSection), Failure> {
+        self.check_super_user()?;
+        let settings = self.control.settings();
+        if settings.mode != AuthMode::Open && !has_tls {
+            let why = "the catalog has the keys of passwords, so it travels only over TLS: set \
+                       security.protocol to SSL or SASL_SSL";
+            return Err(failure(FailureCode::PolicyViolation, why));
+        }
+        Ok((self.standby(None)?.export(version, after_key, deadline).await?, settings.clone()))
+    }
+
+    /// Imports a part of the main cluster's catalog. Returns a sentence for each revocation that is
+    /// left out, because a node uses the certificate, or it is `own`, that of the connection.
+    #[boxed]
+    pub async fn import_catalog(
+        &self,
+        term: u64,
+        mut import: CatalogImport,
+        summary: &str,
+        own: Option<CertificateId>,
+        deadline: Instant,
+    ) -> Result<Vec<String>, Failure> {
+        self.check_super_user()?;
+        let mut in_use = BTreeSet::from_iter(own);
+        let revoked =
+            import.changes.iter().filter_map(|(key, _)| CopiedRow::revoked_certificate(key));
+        for id in Vec::from_iter(revoked) {
+            let nodes = self.parts().store.nodes_presenting(id).await;
+            in_use.extend((!nodes.is_empty()).then_some(id));
+        }
+        let omissions = omit_revocations(&mut import, &in_use);
+        let what = format!("copy the catalog of the main cluster: {summary}");
+        let is_logged = import.is_last && !summary.is_empty();
+        let standby = self.standby(Some(&what))?;
+        let change = standby.change(term, PairChange::Import(import), deadline);
+        if is_logged {
+            self.logging(&what, change).await?
+        } else {
+            change.await?
+        };
+        Ok(omissions)
+    }
+
+    /// Stores a mirror's report, whose last cut has this age.
+    #[boxed]
+    pub async fn report_mirror(
+        &self,
+        term: u64,
+        mut report: MirrorReport,
+        cut_age_ms: Option<i64>,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        let standby = self.standby(None)?;
+        if self.parts().store.pair_role().is_some() {
+            self.check_super_user()?;
+        } else {
+            let unknown = || failure(FailureCode::TopicNotFound, "no topic belongs to this mirror");
+            let topics = standby.topics_of(&report)?;
+            let own = topics.iter().find(|name| self.may(Alter, Resource::topic(name)) == Ok(true));
+            self.check_hiding(Alter, own.or(topics.first()).ok_or_else(unknown)?)?;
+        }
+        report.cut_ms = cut_age_ms.map(|age_ms| self.parts().clock.now_ms().saturating_sub(age_ms));
+        standby.change(term, PairChange::Report(report), deadline).await
+    }
+
+    /// Imports the start offsets of a share group, and returns for each whether it was taken.
+    #[boxed]
+    pub async fn import_start_offsets(
+        &self,
+        import: ImportOffsets,
+        deadline: Instant,
+    ) -> Result<Vec<bool>, Failure> {
+        self.check(Read, Resource::group(&import.group))?;
+        for item in &import.items {
+            self.check_id(Read, item.at.topic).await?;
+        }
+        self.check_importer()?;
+        let offsets = import.items.iter().map(|item| (item.at, Some(item.offset)));
+        let moves =
+            super::offset_moves::OffsetMoves::new(&import.group, offsets, import.takes_over);
+        let standby = self.standby(None)?;
+        let is_stored = |stored: &Vec<bool>, position: usize| stored.get(position) == Some(&true);
+        self.auditing_moves(moves, standby.import_starts(import, deadline), is_stored).await
+    }
+
+    /// In a pair, the ACLs are those of the main cluster's programs, which must not import.
+    pub(super) fn check_importer(&self) -> Result<(), Failure> {
+        self.parts().store.pair_role().map_or(Ok(()), |_| self.check_super_user())
+    }
+
+    /// Deletes these offsets of a standby's group, or else the group.
+    #[boxed]
+    pub async fn delete_copied_offsets(
+        &self,
+        term: u64,
+        group: &str,
+        partitions: Vec<TopicPartition>,
+        actor: Actor,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        self.check_super_user()?;
+        self.standby(None)?.check_standby(term, deadline).await?;
+        let deleted = match partitions.is_empty() {
+            true => self.parts().groups.delete(group, actor, deadline),
+            false => self.parts().admin.delete_offsets(group, Some(partitions), actor, deadline),
+        };
+        self.auditing(
+            &format!("delete offsets of group {group:?}, as the main cluster has"),
+            deleted,
+        )
+        .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_import_revokes_no_certificate_that_the_mirror_or_a_node_uses() {
+        let own = CertificateId::default();
+        let key = [&[36], own.as_bytes()].concat();
+        mutants::holds_unless("own-certificate-revoked", || {
+            let changes = vec![(vec![16], None), (key.clone(), Some(Vec::new()))];
+            let mut import = CatalogImport { changes, ..CatalogImport::default() };
+            assert!(omit_revocations(&mut import, &BTreeSet::new()).is_empty());
+            omit_revocations(&mut import, &[own].into()).len() == 1 && import.changes.len() == 1
+        });
+    }
+}

@@ -1,0 +1,84 @@
+//! Proposes the changes of a pair to the catalog.
+
+use tokio::time::Instant;
+use waymark_macros::boxed;
+use waymark_node_state::mirror::{ImportOffsets, MirrorRefusal};
+use waymark_node_state::standby::{MirrorReport, PairChange, PairRole, StandbyEntry};
+use waymark_node_state::{Catalog, CatalogCommand};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, TopicId};
+
+use super::Standby;
+use crate::BrokerCore;
+use crate::mirror::of_mirror;
+
+impl Standby {
+    /// Commits a change that was decided in this term.
+    #[boxed]
+    pub(crate) async fn change(
+        &self,
+        term: u64,
+        change: PairChange,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        let core = &self.0.core;
+        let entry = StandbyEntry { term, time_ms: core.env.clock.now_ms(), change };
+        let command = self.0.audited(CatalogCommand::Standby(entry));
+        core.change_catalog(command, FailureCode::PolicyViolation, deadline).await.map(drop)
+    }
+
+    /// Returns the running nodes that have not confirmed the local catalog.
+    #[boxed]
+    pub(crate) async fn announce(&self, deadline: Instant) -> Vec<NodeId> {
+        let core = &self.0.core;
+        let mut unconfirmed = core.announce_catalog(deadline).await;
+        unconfirmed.retain(|node| core.is_alive(*node));
+        unconfirmed
+    }
+
+    /// Checks that the cluster is the standby of this term. A process that has read an offset after
+    /// a promotion cannot pass, because the barrier follows that read.
+    #[boxed]
+    pub(crate) async fn check_standby(&self, term: u64, deadline: Instant) -> Result<(), Failure> {
+        let core = &self.0.core;
+        core.catalog_barrier(deadline).await?;
+        let now = core.catalog(|catalog| (catalog.pairing().role(), catalog.pairing().term))?;
+        (now == (Some(PairRole::Standby), term))
+            .then_some(())
+            .ok_or_else(|| of_mirror(MirrorRefusal::OtherRole))
+    }
+
+    /// Returns the names of the topics that the mirror of a report fills.
+    pub(crate) fn topics_of(&self, report: &MirrorReport) -> Result<Vec<String>, Failure> {
+        self.0.core.catalog(|catalog| {
+            super::status::topics_of(catalog, report).map(str::to_owned).collect()
+        })
+    }
+
+    /// Imports the start offsets of a share group, and returns for each whether it was taken.
+    #[boxed]
+    pub(crate) async fn import_starts(
+        &self,
+        import: ImportOffsets,
+        deadline: Instant,
+    ) -> Result<Vec<bool>, Failure> {
+        crate::mirror::import_starts(&self.0.core, import, deadline).await
+    }
+}
+
+/// Lets the standby know of an erasure, if there is one.
+pub(crate) async fn note_erasure(
+    core: &BrokerCore,
+    topic: TopicId,
+    deadline: Instant,
+) -> Result<(), Failure> {
+    let entry = |catalog: &Catalog| {
+        let pairing = catalog.pairing();
+        let name = pairing.role().and(catalog.topic(topic))?.name.clone();
+        let (term, time_ms) = (pairing.term, core.env.clock.now_ms());
+        Some(StandbyEntry { term, time_ms, change: PairChange::NoteErasure(name) })
+    };
+    let Some(entry) = core.catalog(entry)? else { return Ok(()) };
+    let command = CatalogCommand::Standby(entry);
+    core.change_catalog(command, FailureCode::PolicyViolation, deadline).await.map(drop)
+}

@@ -1,0 +1,127 @@
+//! What a pair does with queues, erasures and the operator's slips.
+
+use std::fs;
+
+use crate::cluster::{Cluster, TOPIC, eventually};
+use crate::commands::waymark;
+use crate::running::Running;
+
+/// Two open clusters, and the mirror's file.
+struct OpenPair {
+    east: Cluster,
+    west: Cluster,
+    config: String,
+}
+
+impl OpenPair {
+    async fn start() -> Self {
+        let (east, _) = Cluster::start_for_kafka("").await.with_topic(1).await;
+        let west = Cluster::start_for_kafka("").await;
+        let mut tables = Vec::new();
+        for (name, cluster) in [("east", &east), ("west", &west)] {
+            for (key, addresses) in
+                [("grpc", cluster.addresses().join(",")), ("kafka", cluster.kafka_addresses())]
+            {
+                fs::write(
+                    east.path(format!("{name}.{key}")),
+                    format!("bootstrap.servers={addresses}"),
+                )
+                .unwrap();
+            }
+            tables.push(format!(
+                "[standby.{name}]\nprofile = '{name}.grpc'\nkafka_profile = '{name}.kafka'"
+            ));
+        }
+        let path = east.path("pair.toml".to_owned());
+        fs::write(&path, tables.join("\n")).unwrap();
+        Self { east, west, config: format!("--config {}", path.display()) }
+    }
+
+    fn run(&self, words: &str) -> String {
+        self.east.run(&format!("standby {words} {}", self.config))
+    }
+
+    fn assert_refused(&self, words: &str, why: &str) {
+        let refusal = self.east.fail(&format!("standby {words} {}", self.config));
+        assert!(refusal.contains(why), "{words}: {refusal}");
+    }
+
+    fn start_mirror(&self) -> Running {
+        Running::start(&self.west, &format!("mirror run {}", self.config))
+    }
+
+    async fn await_check(&self, is_awaited: impl Fn(&str) -> bool) {
+        eventually("the check passes", async || {
+            let checked = waymark(&self.east, &format!("standby check {}", self.config), "");
+            let printed = String::from_utf8_lossy(&checked.stdout).into_owned();
+            (checked.status.success() && is_awaited(&printed)).then_some(()).ok_or(checked)
+        })
+        .await;
+    }
+}
+
+fn numbers(count: u32) -> String {
+    Vec::from_iter((0..count).map(|number| number.to_string())).join("\n")
+}
+
+fn assert_takes_no_record(cluster: &Cluster, why: &str) {
+    let refused = waymark(cluster, &format!("produce {TOPIC} --timeout 3s"), "late\n");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains(why), "{refused:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_switch_keeps_a_queues_unfinished_jobs_and_a_drill_freezes_no_offset() {
+    let pair = OpenPair::start().await;
+    let OpenPair { east, west, .. } = &pair;
+    pair.assert_refused("failover --accept-loss", "standby pair");
+    west.run("topic create own");
+    pair.assert_refused("pair --main east", "topic own of its own");
+    west.run("topic delete own");
+    pair.run("pair --main east");
+    pair.assert_refused("failover --accept-loss", "no cut is complete");
+    let _mirror = pair.start_mirror();
+
+    east.run("group alter workers --set share.auto.offset.reset=earliest");
+    east.run_with(&format!("produce {TOPIC}"), &numbers(100));
+    east.run(&format!("consume {TOPIC} --share workers -n 40"));
+    east.run(&format!("consume {TOPIC} --group billing -n 10"));
+    pair.await_check(|printed| printed.contains("0 records by 2 groups")).await;
+    assert_eq!(west.run(&format!("consume {TOPIC} -e")).lines().count(), 100);
+    assert!(west.fail(&format!("consume {TOPIC} --group billing -n 1")).contains("standby"));
+    assert!(west.fail("topic create other").contains("standby"));
+    assert_takes_no_record(west, "standby");
+    east.run(&format!("consume {TOPIC} --group billing -n 80"));
+
+    pair.run("fence east");
+    assert_takes_no_record(east, "fenced");
+    pair.run("switch --cancel");
+    east.run_with(&format!("produce {TOPIC}"), "100");
+    pair.run("switch --to west");
+    assert_takes_no_record(east, "standby");
+    assert_eq!(west.run(&format!("consume {TOPIC} --share workers -e")).lines().count(), 61);
+    assert_eq!(west.run(&format!("consume {TOPIC} --group billing -e")).lines().count(), 11);
+    pair.await_check(|printed| printed.contains("0 records by 2 groups")).await;
+    assert!(east.run("mirror status").contains("This is the standby of west"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erasure_reaches_the_files_of_the_standby() {
+    const SECRET: &str = "a-value-to-forget";
+    let pair = OpenPair::start().await;
+    let OpenPair { east, west, .. } = &pair;
+    pair.run("pair --main east");
+    let _mirror = pair.start_mirror();
+    east.run("topic create people --partitions 1 -c cleanup.policy=compact");
+    east.run_with("produce people --key-separator :", &format!("ann:{SECRET}\nbob:stays"));
+    pair.await_check(|printed| printed.contains("0 records of 2 topics")).await;
+    let has_secret = || {
+        let files = west.nodes().flat_map(|node| west.files(node, ""));
+        let mut contents = files.filter_map(|(path, _)| fs::read(path).ok());
+        contents.any(|bytes| String::from_utf8_lossy(&bytes).contains(SECRET))
+    };
+    assert!(has_secret());
+    assert!(east.run("topic erase people --key ann").contains("standby check"));
+    pair.await_check(|printed| !printed.contains("erasure")).await;
+    assert!(!has_secret());
+    assert!(west.run("consume people -e").contains("stays"));
+}

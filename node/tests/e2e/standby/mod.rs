@@ -1,0 +1,13 @@
+//! Tests `waymark standby` with real processes.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `disaster` | the commands of `docs/standby.md`, on two secured clusters under load |
+//! | `programs` | the producer and the exactly-once program of that test |
+//! | `cases` | queues, erasures and the operator's slips, on two open clusters |
+//! | `plain_mirror` | what a mirror reports that is in no pair |
+
+mod cases;
+mod disaster;
+mod plain_mirror;
+mod programs;

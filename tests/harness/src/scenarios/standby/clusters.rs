@@ -1,0 +1,108 @@
+//! The two clusters of the pair, the processes that copy between them, and their faults.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::time::timeout;
+use waymark_client::Client;
+use waymark_mirror::{ClusterPair, MirrorError};
+
+use crate::compacted::connect;
+use crate::mirrored::{eventually, options};
+use crate::node_start::NodeStart;
+use crate::sim_cluster::SimCluster;
+use crate::sim_cluster::further::further_host;
+use crate::sim_hosts::Broken;
+use crate::sim_run::SimRun;
+
+pub(super) const NODES: u32 = 3;
+pub(super) const PROCESSES: [&str; 2] = ["pair-1", "pair-2"];
+
+/// One of the two clusters.
+#[derive(Clone)]
+pub(super) struct Region {
+    pub(super) name: &'static str,
+    pub(super) cluster: Arc<SimCluster>,
+}
+
+impl Region {
+    fn start(sim: &mut SimRun, name: &'static str) -> Self {
+        let cluster = Arc::new(sim.cluster.further(name, NODES, sim.hosts.draw(0, u64::MAX)));
+        for node in 1..=NODES {
+            let (cluster, seeds) =
+                (Arc::clone(&cluster), AtomicU64::new(sim.hosts.draw(0, 1 << 60)));
+            sim.hosts.member(&further_host(name, node), move || {
+                let seed = seeds.fetch_add(1, Ordering::SeqCst);
+                let life = cluster.start(NodeStart { node, nodes: NODES, seed });
+                async move { life.await.expect("a node with a healthy disk does not fail") }
+            });
+        }
+        Self { name, cluster }
+    }
+
+    pub(super) fn client(&self, sim: &mut SimRun) -> Result<Client, Broken> {
+        let client = self.cluster.new_client(sim.hosts.draw(0, u64::MAX));
+        sim.complete("standby: a cluster does not answer", connect(client))
+    }
+
+    pub(super) fn lose_power(&self, sim: &mut SimRun, nodes: impl IntoIterator<Item = u32>) {
+        for node in nodes {
+            self.cluster.power_off(node);
+            sim.hosts.crash_member(&further_host(self.name, node));
+            self.cluster.lose_unsynced(node, sim.hosts.draw(0, u64::MAX));
+        }
+    }
+
+    pub(super) fn restart(&self, sim: &mut SimRun, nodes: impl IntoIterator<Item = u32>) {
+        for node in nodes {
+            sim.hosts.restart_member(&further_host(self.name, node));
+        }
+    }
+}
+
+/// Both clusters. `east` is the first main cluster.
+#[derive(Clone)]
+pub(super) struct Regions {
+    pub(super) east: Region,
+    pub(super) west: Region,
+}
+
+impl Regions {
+    pub(super) fn start(sim: &mut SimRun) -> Self {
+        Self { east: Region::start(sim, "east"), west: Region::start(sim, "west") }
+    }
+
+    /// Returns what a new process makes of the mirror's file.
+    pub(super) fn pair(&self, seed: u64) -> ClusterPair {
+        let both = [&self.east, &self.west].map(|own| own.cluster.as_paired(own.name, seed));
+        let mut options = options();
+        options.intervals.call = Duration::from_secs(2);
+        options.patience = Duration::from_secs(8);
+        ClusterPair::new(both, options).expect("the settings are legal")
+    }
+
+    pub(super) fn start_processes(&self, sim: &mut SimRun) {
+        for name in PROCESSES {
+            let (regions, seed) = (self.clone(), sim.hosts.draw(0, u64::MAX));
+            sim.hosts.member(name, move || {
+                let pair = regions.pair(seed);
+                async move { Box::pin(pair.run()).await }
+            });
+        }
+    }
+
+    /// Runs a command until it succeeds. Its first runs are killed, each later than the one before.
+    pub(super) fn command<T: 'static>(
+        &self,
+        sim: &mut SimRun,
+        command: impl AsyncFn(&ClusterPair) -> Result<T, MirrorError> + 'static,
+    ) -> Result<T, Broken> {
+        let (regions, mut life_ms) = (self.clone(), sim.hosts.draw(50, 400));
+        eventually(sim, async move |_| {
+            life_ms = (life_ms * 3 / 2).min(20_000);
+            let pair = regions.pair(life_ms);
+            Ok(timeout(Duration::from_millis(life_ms), Box::pin(command(&pair))).await??)
+        })
+    }
+}
