@@ -2,7 +2,7 @@
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
 # Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
-# for compaction, security, moves, schemas, apps, queues, which needs Go, mirror, which needs a JDK with Maven,
+# for compaction, security, moves, schemas, standby, apps, queues, which needs Go, mirror, which needs a JDK with Maven,
 # tiering, which needs micromamba, curl and Python 3, and console, which needs Chromium and `npm ci` in client/console.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
@@ -266,9 +266,10 @@ queues() {
 . tests/bench-apps.sh
 . tests/bench-mirror.sh
 . tests/bench-schemas.sh
+. tests/bench-standby.sh
 . tests/bench-tiering.sh
 
-for part in ${ONLY:-load beside passes security moves mirror schemas queues apps tiering console}; do
+for part in ${ONLY:-load beside passes security moves mirror standby schemas queues apps tiering console}; do
     $part
     stop
 done
