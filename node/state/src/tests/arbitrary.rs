@@ -12,6 +12,7 @@ use waymark_proto::ids::{
     ClusterId, NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition,
 };
 
+use super::arbitrary_standby::command as of_pair;
 use crate::access::AuditRecord;
 use crate::access::tests::any_change;
 use crate::batch::tests::{SequenceStart, batch};
