@@ -69,7 +69,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("DescribeMirrorsRequest", "mirror.rs", "topics"),
     ("ChangeMirrorRequest", "convert/mirror.rs", "create follow promote adopt"),
     ("CreateMirror", "convert/mirror.rs", "topic source"),
-    ("MirrorSource", "convert/mirror.rs", "mirror_name cluster_id topic_id"),
+    ("MirrorSource", "convert/mirror_source.rs", "mirror_name cluster_id topic_id"),
     ("FollowSource", "convert/mirror.rs", "topic_id link partitions configs"),
     ("PromoteMirror", "convert/mirror.rs", "topic_id link"),
     ("AdoptTopic", "convert/mirror.rs", "topic_id expected_version source"),
@@ -298,11 +298,17 @@ pub(crate) fn check(files: &[RustFile]) -> Vec<String> {
     findings
 }
 
-/// Returns whether product code reads a field of this name, by access or by destructuring.
+/// Returns whether product code reads a field of this name: by access, by destructuring, or as the
+/// variant of a oneof.
 fn is_read(source: &RustFile, field: &str) -> bool {
+    let variant = format!("::{}({field})", field.replace('_', ""));
     source.words(field).any(|at| {
         let before = source.code[..at].trim_end();
-        !source.is_test(at) && (before.ends_with('.') || before.ends_with(['{', ',']))
+        let pattern = source
+            .code
+            .get((at + field.len() + 1).saturating_sub(variant.len())..=at + field.len());
+        let is_variant = pattern.is_some_and(|pattern| pattern.eq_ignore_ascii_case(&variant));
+        !source.is_test(at) && (is_variant || before.ends_with(['.', '{', ',']))
     })
 }
 

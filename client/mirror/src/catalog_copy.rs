@@ -83,6 +83,15 @@ impl CatalogCopy {
         Ok(progress.standby.steps_to(&progress.main).iter().map(text_of).collect())
     }
 
+    /// Returns a sentence for each revocation that only the standby had at the last reading.
+    pub(crate) async fn own_revocations(&self) -> Vec<String> {
+        let CopyProgress { main, standby, .. } = &*self.progress.lock().await;
+        let revoked =
+            standby.rows.values().filter(|row| row.kind() == wire::CatalogRowKind::Revocation);
+        let own = revoked.filter(|row| !main.rows.contains_key(&row.key));
+        own.map(|row| format!("only the standby has {}: no copy removes it", row.text)).collect()
+    }
+
     async fn read_both(&self, progress: &mut CopyProgress) -> Result<()> {
         progress.standby.refresh(&self.standby.admin().standby_calls()).await?;
         progress.main.refresh(&self.main).await?;
@@ -94,7 +103,8 @@ impl CatalogCopy {
         if !is_pair {
             return Err(MirrorError::NotYet("the roles of the clusters have changed".to_owned()));
         }
-        progress.standby.check_fit(&progress.main)
+        progress.standby.check_fit(&progress.main)?;
+        progress.standby.check_not_ahead(&progress.main)
     }
 
     /// Imports a new version even if no row differs: that refuses the late import of another

@@ -94,6 +94,20 @@ impl CatalogSnapshot {
         gone.chain(new).filter(|step| !is_local(step)).collect()
     }
 
+    /// Checks that the main cluster, which was read later, has given every id of this standby.
+    pub(crate) fn check_not_ahead(&self, main: &Self) -> Result<()> {
+        let last_id = main.state().last_schema_id;
+        let ahead =
+            self.rows.values().find(|row| row.kind() == Kind::Schema && row.schema_id > last_id);
+        ahead.map_or(Ok(()), |row| {
+            Err(MirrorError::Refused(format!(
+                "the main cluster has fallen back to a state before {}, and will give that id \
+                 again: run `waymark standby failover --accept-loss`, because the standby is newer",
+                row.text
+            )))
+        })
+    }
+
     /// Checks that this standby can read the main cluster's rows, and gives them the same meaning.
     pub(crate) fn check_fit(&self, main: &Self) -> Result<()> {
         let (ours, theirs) = (&self.head, &main.head);
@@ -154,6 +168,19 @@ mod tests {
         mutants::holds_unless("super-password-copied", || {
             standby.steps_to(&main).iter().map(text_of).eq(["removes old", "changes app"])
         });
+    }
+
+    #[test]
+    fn a_main_cluster_that_has_fallen_back_removes_no_schema_from_its_standby() {
+        let mut standby = snapshot("admin", &[(Kind::Schema, "schema 5", "")]);
+        standby.rows.values_mut().for_each(|row| row.schema_id = 5);
+        let main_at = |last_schema_id| {
+            let mut main = snapshot("admin", &[]);
+            main.head.state = Some(wire::PairState { last_schema_id, ..Default::default() });
+            main
+        };
+        assert!(standby.check_not_ahead(&main_at(5)).is_ok());
+        assert!(standby.check_not_ahead(&main_at(4)).is_err());
     }
 
     #[test]

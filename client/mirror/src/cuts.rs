@@ -117,7 +117,7 @@ impl Mirror {
         ends.retain(|at, _| ids.contains_key(&*at.topic));
     }
 
-    /// Returns what a cut waits for, once for each topic. `topics` are all that are or were mirrors.
+    /// Returns what a cut waits for, once for each topic. `topics` are or were mirrors.
     pub(crate) fn delays_of(&self, cut: &Cut, topics: &TopicsByName<'_>) -> Vec<Finding> {
         let mut delays: BTreeMap<&str, String> = BTreeMap::new();
         for (at, end) in cut.ends.ends.iter().filter(|(_, end)| **end > 0) {

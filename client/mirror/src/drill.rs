@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kafka_protocol::error::ResponseError;
-use waymark_client::{Admin, MirrorGroupState, MirrorState, MirrorTopic};
+use waymark_client::{AUDIT_TOPIC, Admin, MirrorGroupState, MirrorState, MirrorTopic};
 use waymark_proto::v1 as wire;
 
 use crate::context::{Mirror, name_of, partition_of};
@@ -13,6 +13,10 @@ use crate::findings::FindingKind;
 use crate::group_survey::{GroupSurvey, by_name};
 use crate::options::MirrorOptions;
 use crate::source::PartitionOffsets;
+
+/// The topics that belong to a cluster itself, and not to its programs.
+const INTERNAL_TOPICS: [&str; 4] =
+    [AUDIT_TOPIC, "__consumer_offsets", "__transaction_state", "__share_group_state"];
 
 /// The records of a topic that only the source has.
 #[derive(Debug, Clone, serde::Serialize)]
@@ -32,7 +36,7 @@ pub struct UncopiedRecords {
 pub struct RepeatedWork {
     /// The group.
     pub group: String,
-    /// The number of their offsets. A queue also repeats what it has finished above its start.
+    /// The number of their offsets. In a pair, also of a queue above its start offset.
     pub records: i64,
 }
 
@@ -62,17 +66,18 @@ pub struct Drill {
     pub notes: BTreeSet<String>,
 }
 
+/// No failover or switch loses such records again, and nothing brings them back.
+pub(crate) fn missed_note(topic: &MirrorTopic) -> Option<String> {
+    let MirrorTopic { name, missed_records: missed, .. } = topic;
+    let why = "were skipped, or removed at the source before they were copied";
+    (*missed > 0).then(|| format!("topic {name}: {missed} offsets {why}"))
+}
+
 fn topic_problems(topic: &MirrorTopic) -> impl Iterator<Item = String> {
-    let missed = (topic.missed_records > 0).then(|| {
-        format!(
-            "{} offsets were skipped, or removed at the source before they were copied",
-            topic.missed_records
-        )
-    });
     let unknown = (topic.state == MirrorState::Unknown).then(|| {
         "the leader of a partition has not answered: see `waymark cluster health`".to_owned()
     });
-    let all = topic.warnings.iter().cloned().chain(missed).chain(unknown);
+    let all = topic.warnings.iter().cloned().chain(unknown);
     all.map(|problem| format!("topic {}: {problem}", topic.name))
 }
 
@@ -114,7 +119,7 @@ impl Drill {
                 .into_iter()
                 .chain(status.topics.iter().flat_map(topic_problems))
                 .collect(),
-            notes: status.notes.into_iter().collect(),
+            notes: status.topics.iter().filter_map(missed_note).chain(status.notes).collect(),
             ..Self::default()
         };
         drill.problems.extend(
@@ -142,6 +147,13 @@ impl Drill {
             .map(|one| RepeatedWork { group: one.group, records: one.behind_records })
             .collect();
         Ok(drill)
+    }
+
+    pub(crate) fn add_repeats(&mut self, group: String, records: i64) {
+        match self.groups.iter_mut().find(|known| known.group == group) {
+            Some(known) => known.records += records,
+            None => self.groups.push(RepeatedWork { group, records }),
+        }
     }
 
     /// Notes that the source could not be asked.
@@ -179,6 +191,7 @@ impl Mirror {
         let omitted = Box::pin(self.omissions()).await?;
         if let Some(catalog) = &self.catalog {
             drill.catalog_changes = catalog.uncopied().await?;
+            drill.notes.extend(catalog.own_revocations().await);
         } else if let Err(error) = self.source.sizes().await
             && error.source_code() == Some(ResponseError::ClusterAuthorizationFailed)
         {
@@ -202,8 +215,13 @@ impl Mirror {
     /// Words the topics and groups that the mirror's settings leave out.
     async fn omissions(&self) -> Result<Vec<String>> {
         let mut omissions = Vec::new();
-        for name in
-            self.source.metadata(None).await?.topics.keys().filter(|name| !name.starts_with("__"))
+        for name in self
+            .source
+            .metadata(None)
+            .await?
+            .topics
+            .keys()
+            .filter(|name| !INTERNAL_TOPICS.contains(&name.as_str()))
         {
             if !self.options.selects_topic(name) {
                 omissions.push(format!("topic {name}: it is excluded, so a failover loses it"));
@@ -213,12 +231,15 @@ impl Mirror {
                 ));
             }
         }
+        omissions.extend(self.excluded_groups().await);
+        Ok(omissions)
+    }
+
+    pub(crate) async fn excluded_groups(&self) -> Vec<String> {
         let groups = self.source.groups().await.into_iter().flatten().flatten();
         let excluded = groups.filter(|group| !self.options.groups.has(&group.name));
-        omissions.extend(excluded.map(|group| {
-            format!("group {:?}: it is excluded, so a failover loses its offsets", group.name)
-        }));
-        Ok(omissions)
+        let why = "it is excluded, so its offsets stay behind";
+        excluded.map(|group| format!("group {:?}: {why}", group.name)).collect()
     }
 }
 

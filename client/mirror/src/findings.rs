@@ -40,6 +40,7 @@ pub(crate) enum Finder {
     Groups,
     UnlistedGroups,
     Erasures,
+    Obstacles,
 }
 
 /// The present findings of each loop.

@@ -22,12 +22,16 @@ impl Mirror {
     }
 
     async fn open_transaction(&self, topics: &[wire::MirrorTopic]) -> Result<Option<String>> {
-        for topic in topics {
+        let lags = |own: &wire::MirrorPartition| own.high_watermark < own.source_end;
+        for topic in topics.iter().filter(|topic| topic.partitions.iter().any(lags)) {
             let at_source = self.source.topic(name_of(topic)).await?;
             for number in 0..at_source.partitions().min(topic.partition_count) {
                 let (at, leader) =
                     (TopicPartition::new(name_of(topic), number), at_source.leader(number)?);
-                let copied = partition_of(topic, number)?.high_watermark;
+                let Some(own) = partition_of(topic, number).ok().filter(|own| lags(own)) else {
+                    continue;
+                };
+                let copied = own.high_watermark;
                 // In this order, a record that arrives in between looks like no transaction.
                 let end = self.source.log_bound(leader, &at, LogBound::HighWatermark).await?;
                 if copied < end

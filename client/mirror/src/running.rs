@@ -47,6 +47,7 @@ impl Mirror {
             Box::pin(self.keep_copying_offsets()),
             Box::pin(self.keep_copying_the_catalog()),
             Box::pin(self.keep_erasing()),
+            Box::pin(self.keep_finding_obstacles()),
         );
     }
 
@@ -113,6 +114,20 @@ impl Mirror {
             if let Err(error) = self.follow_erasures(&mut begun).await {
                 self.warn("erasures", error);
             }
+        }
+    }
+
+    /// An obstacle that two searches find is no transaction or commit that was just under way.
+    async fn keep_finding_obstacles(&self) {
+        let mut before = None;
+        loop {
+            sleep(self.options.intervals.stopped).await;
+            let Ok(topics) = self.filled_topics().await else { continue };
+            let found = Box::pin(self.lasting_obstacle(&topics)).await;
+            let lasting = found.iter().filter(|_| found == before);
+            let notes = lasting.map(|text| of_mirror(FindingKind::Note, text));
+            self.findings.replace(Finder::Obstacles, notes.collect());
+            before = found;
         }
     }
 

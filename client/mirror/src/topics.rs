@@ -162,7 +162,8 @@ impl Mirror {
         present: Option<&wire::MirrorTopic>,
         is_listed: bool,
     ) -> PlannedAction {
-        let delete = deletion_advice(&topic.name);
+        let side = if self.catalog.is_some() { "turn to the standby, " } else { "" };
+        let delete = format!("{side}{}", deletion_advice(&topic.name));
         let is_mirroring =
             |own: &wire::MirrorTopic| own.state() == wire::MirrorTopicState::Mirroring;
         PlannedAction::Blocked(match present {

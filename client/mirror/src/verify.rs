@@ -139,7 +139,10 @@ impl Mirror {
     /// # Errors
     /// If the destination does not answer.
     pub async fn unverified_groups(&self) -> Result<Vec<String>> {
-        Ok(Box::pin(self.uncopied_groups(&self.filled_topics().await?)).await)
+        let topics = self.filled_topics().await?;
+        let mut sentences = Box::pin(self.uncopied_groups(&topics)).await;
+        sentences.extend(Box::pin(self.lasting_obstacle(&topics)).await);
+        Ok(sentences)
     }
 
     /// Describes the selected topics that are promoted, and that the source still has.

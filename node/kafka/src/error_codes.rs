@@ -398,7 +398,7 @@ mod tests {
     use super::*;
 
     /// The codes that Java's clients handle for each family. Any other code is fatal to a consumer,
-    /// or makes a producer give up.
+    /// or makes a producer give up. A standby's refusal, 44, is meant to be fatal.
     const HANDLED: [(Family, &[i16]); 12] = [
         (Family::ShareFetch, &[3, 6, 56, 100]),
         (Family::ShareAcknowledge, &[3, 6, 7, 42, 56, 100, 121]),
@@ -408,13 +408,13 @@ mod tests {
         (Family::Metadata, &[3, 5, 17]),
         (Family::ProducerId, &[-1, 14]),
         (Family::Topics, &[-1, 1, 3, 7, 17, 36, 37, 38, 40, 42, 44]),
-        (Family::Groups, &[-1, 3, 12, 15, 16, 22, 23, 24, 25, 26, 27, 42, 81, 82]),
+        (Family::Groups, &[-1, 3, 12, 15, 16, 22, 23, 24, 25, 26, 27, 42, 44, 81, 82]),
         (
             Family::ConsumerHeartbeat,
-            &[-1, 3, 12, 15, 16, 24, 25, 27, 42, 69, 81, 82, 110, 111, 112, 128],
+            &[-1, 3, 12, 15, 16, 24, 25, 27, 42, 44, 69, 81, 82, 110, 111, 112, 128],
         ),
-        (Family::ConsumerCommit, &[-1, 3, 12, 15, 16, 24, 25, 26, 42, 69, 81, 82, 113]),
-        (Family::GroupAdmin, &[-1, 3, 12, 15, 16, 22, 24, 25, 26, 27, 42, 68, 69, 81, 82]),
+        (Family::ConsumerCommit, &[-1, 3, 12, 15, 16, 24, 25, 26, 42, 44, 69, 81, 82, 113]),
+        (Family::GroupAdmin, &[-1, 3, 12, 15, 16, 22, 24, 25, 26, 27, 42, 44, 68, 69, 81, 82]),
     ];
 
     #[test]

@@ -16,7 +16,10 @@ use crate::metrics::get;
 
 const REWRITE: &str = "WAYMARK_REWRITE_REFERENCE";
 /// The labels of the metrics that have no series in a quiet cluster.
-const RARE_SERIES: [(&str, &str); 27] = [
+const RARE_SERIES: [(&str, &str); 30] = [
+    ("waymark_standby_term", "role"),
+    ("waymark_mirror_offsets_age_seconds", "mirror, source"),
+    ("waymark_mirror_reported_problems", "mirror, source"),
     ("waymark_backup_restorable", "backup"),
     ("waymark_backup_timestamp_seconds", "backup"),
     ("waymark_tls_certificate_expiry_seconds", "certificate"),

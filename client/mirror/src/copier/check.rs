@@ -74,5 +74,9 @@ pub(super) fn warn_of(
     end: i64,
     wire::MirrorProblem { kind, offset }: wire::MirrorProblem,
 ) {
-    mirror.warn(&format!("topic {topic}"), problem_text(topic, partition, end, kind, offset));
+    let text = match mirror.catalog {
+        Some(_) => "its copy has stopped: `waymark standby check` names the cause".to_owned(),
+        None => problem_text(topic, partition, end, kind, offset),
+    };
+    mirror.warn(&format!("topic {topic}"), text);
 }

@@ -9,6 +9,7 @@ use wire::change_pair_request::Change;
 use wire::{PairRole, PairStep};
 
 use super::members::{SeenCluster, roles_text};
+use super::queues::queue_repeats;
 use super::{ClusterPair, Sightings, refused};
 use crate::context::{name_of, partition_of, patiently};
 use crate::drill::Drill;
@@ -41,7 +42,10 @@ fn no_standby(seen: &Sightings<'_>) -> MirrorError {
         }
         [Err(error), _] | [_, Err(error)] => return error.clone(),
         _ if seen.iter().flatten().any(|own| own.role() == PairRole::Fenced) => {
-            "Run `waymark standby switch` again"
+            "Run `waymark standby switch` again, or lift the fence with --cancel"
+        }
+        _ if seen.iter().flatten().any(|own| own.role() != PairRole::Unspecified) => {
+            "Run `waymark standby unpair` and `waymark standby pair`, and restart the mirror"
         }
         _ => "Run `waymark standby pair`",
     };
@@ -94,7 +98,11 @@ impl ClusterPair {
             let mirror = self.mirror(main, standby).await?;
             let ask = || async {
                 let mut asked = drill.clone();
-                mirror.ask_source(&mut asked).await.map(|()| asked)
+                mirror.ask_source(&mut asked).await?;
+                for repeats in Box::pin(queue_repeats(main, &self.options)).await? {
+                    asked.add_repeats(repeats.queue, repeats.records);
+                }
+                Ok(asked)
             };
             patiently(within / 2, ask).await
         };

@@ -1,4 +1,4 @@
-//! Copies in the direction that the roles give, and fences a main cluster whose peer has taken over.
+//! Copies in the direction that the roles give, and fences a superseded main cluster.
 
 use std::future::pending;
 

@@ -3,15 +3,17 @@
 
 use std::time::Duration;
 
-use waymark_client::{AUDIT_TOPIC, GroupFilter, GroupType};
+use waymark_client::{AUDIT_TOPIC, GroupFilter};
 use waymark_node_base::mutants;
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;
 
 use super::members::SeenCluster;
+use super::queues::{QueueRepeats, queue_repeats};
 use super::refused;
 use crate::context::{Mirror, partition_of};
-use crate::drill::Drill;
+use crate::cuts::SourceEnds;
+use crate::drill::{Drill, missed_note};
 use crate::error::{MirrorError, Result};
 use crate::group_survey::{ComparedGroup, TopicsByName, by_name};
 use crate::offset_rounds::OffsetRounds;
@@ -62,6 +64,13 @@ fn offset_obstacle(compared: &ComparedGroup, topics: &TopicsByName<'_>) -> Optio
     })
 }
 
+fn check_drill(drill: &Drill) -> Result<()> {
+    let erasure = drill.pending_erasures.first();
+    let erasure =
+        erasure.map(|topic| format!("the standby has yet to follow an erasure in topic {topic}"));
+    drill.problems.first().cloned().or(erasure).map_or(Ok(()), |why| Err(waits(why)))
+}
+
 /// One switch, from the main cluster to the standby that the mirror fills.
 pub(super) struct HandOver<'a> {
     pub(super) mirror: &'a Mirror,
@@ -73,18 +82,10 @@ impl HandOver<'_> {
     /// Fails until a fence would last only a moment.
     pub(super) async fn check_before_fence(&self, main: &SeenCluster<'_>) -> Result<()> {
         self.check_left_topics(main).await?;
-        let mut drill =
-            Box::pin(Drill::of_last_report(&self.mirror.admin, &self.mirror.options)).await?;
+        let mut drill = self.last_report().await?;
         Box::pin(self.mirror.ask_source(&mut drill)).await?;
         drill.limit_lag(FRESH_INTERVALS * self.mirror.options.intervals.offsets);
-        if let Some(problem) = drill.problems.first() {
-            return Err(waits(problem));
-        }
-        if let Some(topic) = drill.pending_erasures.first() {
-            return Err(waits(format_args!(
-                "the standby has yet to follow an erasure in topic {topic}"
-            )));
-        }
+        check_drill(&drill)?;
         let listed = main
             .admin()
             .list_groups(&GroupFilter::default())
@@ -98,6 +99,18 @@ impl HandOver<'_> {
             )));
         }
         self.check_repeats(main).await
+    }
+
+    async fn last_report(&self) -> Result<Drill> {
+        Box::pin(Drill::of_last_report(&self.mirror.admin, &self.mirror.options)).await
+    }
+
+    /// Words what the standby will lack although everything is copied.
+    pub(super) async fn omissions(&self) -> Result<Vec<String>> {
+        let mut omissions = Box::pin(self.mirror.excluded_groups()).await;
+        omissions
+            .extend(self.mirror.admin.mirror_status().await?.topics.iter().filter_map(missed_note));
+        Ok(omissions)
     }
 
     async fn check_left_topics(&self, main: &SeenCluster<'_>) -> Result<()> {
@@ -116,31 +129,16 @@ impl HandOver<'_> {
 
     /// Refuses queues that have finished records above their start offsets.
     async fn check_repeats(&self, main: &SeenCluster<'_>) -> Result<()> {
-        let (admin, options) = (main.admin(), &self.mirror.options);
-        let (_, types) = admin
-            .list_groups_with_types(&GroupFilter::default())
-            .await
-            .map_err(|error| main.failed(error))?;
-        let queues = types
-            .iter()
-            .filter(|(name, kind)| **kind == GroupType::Share && options.groups.has(name));
-        for (queue, _) in queues.filter(|_| !self.plan.accepts_repeats) {
-            let lag = admin.share_group_lag(queue).await.map_err(|error| main.failed(error))?.lag;
-            for own in lag.partitions.iter().filter(|own| options.selects_topic(&own.at.topic)) {
-                let Some(start) = own.committed else { continue };
-                let unknown = || waits(format_args!("the leader of {} has not answered", own.at));
-                let (end, unfinished) = own.high_watermark.zip(own.records).ok_or_else(unknown)?;
-                let finished = end - start.max(own.log_start.unwrap_or(0)) - unfinished;
-                if finished > 0 {
-                    return Err(refused(format_args!(
-                        "queue {queue:?} would get up to {finished} finished records of {} again: let \
-                         it finish those before them, or give --accept-repeats",
-                        own.at
-                    )));
-                }
-            }
+        if self.plan.accepts_repeats {
+            return Ok(());
         }
-        Ok(())
+        match queue_repeats(main, &self.mirror.options).await?.pop() {
+            None => Ok(()),
+            Some(QueueRepeats { queue, at, records }) => Err(refused(format_args!(
+                "queue {queue:?} would get up to {records} finished records of {at} again: let it \
+                 finish those before them, or give --accept-repeats"
+            ))),
+        }
     }
 
     /// Fences the main cluster, and fails until the standby has all that it has.
@@ -156,14 +154,20 @@ impl HandOver<'_> {
         // The process would do the same, but only with its next round.
         Box::pin(self.mirror.copy_offsets(&mut self.rounds)).await?;
         Box::pin(self.check_copy()).await?;
+        // A switch may begin at a cluster that was fenced by hand.
+        check_drill(&self.last_report().await?)?;
         self.check_repeats(main).await
     }
 
-    async fn check_copy(&self) -> Result<()> {
-        let mirror = self.mirror;
-        let (ends, topics) =
-            (mirror.read_ends(|_| true).await?.ends, mirror.filled_topics().await?);
-        let by_name = by_name(&topics);
+    /// Fails unless each copy has the bounds of its source.
+    async fn check_logs(&self, by_name: &TopicsByName<'_>) -> Result<()> {
+        let SourceEnds { ids, ends } = self.mirror.read_ends(|_| true).await?;
+        let starts = self.mirror.read_starts().await?;
+        if let Some(deleted) = by_name.keys().find(|name| !ids.contains_key(**name)) {
+            return Err(refused(format_args!(
+                "only the standby still has topic {deleted}: delete it there, or exclude it"
+            )));
+        }
         for (at, end) in &ends {
             let topic = by_name
                 .get(&*at.topic)
@@ -178,7 +182,18 @@ impl HandOver<'_> {
                     own.high_watermark
                 )));
             }
+            if starts.get(at).is_some_and(|start| own.log_start_offset < *start) {
+                return Err(waits(format_args!("the log start of {at} is not copied yet")));
+            }
         }
+        Ok(())
+    }
+
+    async fn check_copy(&self) -> Result<()> {
+        let mirror = self.mirror;
+        let topics = mirror.filled_topics().await?;
+        let by_name = by_name(&topics);
+        Box::pin(self.check_logs(&by_name)).await?;
         let mut survey = mirror.survey_groups(&topics).await;
         survey.failures.pop().map_or(Ok(()), Err)?;
         let of_offsets =

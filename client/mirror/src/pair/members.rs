@@ -191,13 +191,25 @@ impl SeenCluster<'_> {
         Ok(())
     }
 
+    async fn leaders(&self) -> Result<Vec<Option<i32>>> {
+        let layout = self.admin().describe_layout().await.map_err(|error| self.failed(error))?;
+        Ok(layout.shards.iter().map(|shard| shard.leader).collect())
+    }
+
     /// Fails while a transaction may still add a marker or commit an offset.
     pub(super) async fn check_no_transaction(&self) -> Result<()> {
-        let listed =
-            self.admin().list_transactions(false).await.map_err(|error| self.failed(error))?;
-        let why = match (listed.total, listed.silent_nodes.first()) {
-            (0, None) => return Ok(()),
-            (0, Some(node)) => format!("node {node} has not listed its transactions"),
+        let before = self.leaders().await?;
+        let listed = self.admin().list_transactions(false).await;
+        let listed = listed.map_err(|error| self.failed(error))?;
+        // A node lists the shards that it leads, so one that leads none may be silent.
+        let has_listed =
+            |leader: &Option<i32>| leader.is_some_and(|node| !listed.silent_nodes.contains(&node));
+        let is_complete = before.iter().all(has_listed) && before == self.leaders().await?;
+        let why = match (listed.total, is_complete) {
+            (0, true) => return Ok(()),
+            (0, false) => {
+                "a shard has not listed its transactions: see `waymark cluster health`".to_owned()
+            }
             (open, _) => format!(
                 "{open} transactions are open: `waymark transaction abort` ends one before its timeout"
             ),

@@ -6,6 +6,7 @@
 //! | `members` | reaching a cluster, and changing its role |
 //! | `following` | `mirror run`: copying in the present direction, and fencing a former main cluster |
 //! | `pairing` | `pair`, `unpair` and `fence` |
+//! | `queues` | what queues would get again |
 //! | `failover` | `check` and `failover` |
 //! | `switch`, `hand_over` | `switch`; what it waits for before and after the fence |
 //! | `rejoin`, `stranded`, `saving` | `rejoin`; what only the former main cluster has; its files |
@@ -15,6 +16,7 @@ mod following;
 mod hand_over;
 mod members;
 mod pairing;
+mod queues;
 mod rejoin;
 mod saving;
 mod stranded;

@@ -189,6 +189,14 @@ impl ClusterPair {
                 cluster.role_text()
             )));
         }
+        let peer = self.clusters[1 - self.index_of(name)?].see(self.contact_time()).await;
+        if let Some(peer) = peer.ok().filter(|peer| cluster.supersedes(peer)) {
+            return Err(refused(format_args!(
+                "{}, and has no standby. The former main cluster is {}",
+                cluster.role_text(),
+                peer.name()
+            )));
+        }
         cluster.step(PairStep::Fence, PairRole::Fenced).await?;
         let done = format!("it has fenced {name}");
         cluster

@@ -98,7 +98,9 @@ fn lost_changes(old: (&str, &CatalogSnapshot), new: (&str, &CatalogSnapshot)) ->
     let ((old, of_old), (new, of_new)) = (old, new);
     let words =
         of_new.steps_to(of_old).into_iter().filter_map(|(step, row)| match (step, row.kind()) {
-            (_, Kind::Schema | Kind::Registry) => None,
+            // The counters of the registry, whose key is one byte, always differ.
+            (_, Kind::Registry) if row.key.len() == 1 => None,
+            (_, Kind::Schema) => None,
             (RowStep::Add | RowStep::Change, Kind::Erasure) => {
                 Some(format!("{new} may lack {}: erase the key there again", row.text))
             }

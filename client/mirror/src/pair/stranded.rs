@@ -44,11 +44,13 @@ pub(super) async fn save_topic(
         let (at, own) = (TopicPartition::new(name, number), partition_of(topic, number)?);
         let copied = copied_ends.and_then(|ends| ends.get(usize::try_from(number).ok()?).copied());
         has_diverged |= copied.is_none();
+        let theirs = if copied.is_some() { mirror.bounds(Side::Source, &at).await? } else { 0..0 };
+        // No import fills a log below its start.
+        has_diverged |= own.log_start_offset > theirs.start;
         if copied >= Some(own.high_watermark) {
             continue;
         }
         let ours = copied.unwrap_or(0).max(own.log_start_offset)..own.high_watermark;
-        let theirs = if copied.is_some() { mirror.bounds(Side::Source, &at).await? } else { 0..0 };
         let is_covered = Some(theirs.start) <= copied && theirs.end >= ours.end;
         let differs = Box::pin(save_range(mirror, &at, ours, theirs, &mut file)).await?;
         has_diverged |= differs || !is_covered;

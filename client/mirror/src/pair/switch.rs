@@ -1,5 +1,7 @@
 //! Exchanges the roles without a loss, and cancels a switch that has not promoted the standby yet.
 
+use std::cmp::Reverse;
+
 use tokio::time::Instant;
 use waymark_proto::v1::{PairRole, PairStep};
 
@@ -12,7 +14,7 @@ use crate::offset_rounds::OffsetRounds;
 
 impl ClusterPair {
     /// Makes a cluster the main one, and its peer the standby. Goes on where an earlier call has
-    /// stopped. `waiting` hears what it waits for. Returns a sentence for each role.
+    /// stopped. `waiting` hears what it waits for. Returns a sentence for each omission and role.
     ///
     /// # Errors
     /// If a step is not possible in time. The error says which steps are done.
@@ -22,8 +24,9 @@ impl ClusterPair {
         waiting: &mut dyn FnMut(&str),
     ) -> Result<Vec<String>> {
         let [mut new, mut old] = self.see_both(Some(&plan.to)).await?;
+        let mut omissions = Vec::new();
         if old.feeds(&new) {
-            Box::pin(self.hand_over(&mut old, &mut new, plan, waiting)).await?;
+            omissions = Box::pin(self.hand_over(&mut old, &mut new, plan, waiting)).await?;
         }
         let is_promoted =
             new.supersedes(&old) && old.role() == PairRole::Fenced && !new.has_failed_over();
@@ -65,7 +68,7 @@ impl ClusterPair {
         };
         let again = format!("it has promoted {}; run it again to finish", plan.to);
         Box::pin(reversed).await.map_err(|error| error.after(Some(again)))?;
-        Ok(vec![new.role_text(), old.role_text()])
+        Ok([omissions, vec![new.role_text(), old.role_text()]].concat())
     }
 
     async fn hand_over(
@@ -74,7 +77,7 @@ impl ClusterPair {
         new: &mut SeenCluster<'_>,
         plan: &SwitchPlan,
         waiting: &mut dyn FnMut(&str),
-    ) -> Result<()> {
+    ) -> Result<Vec<String>> {
         let mirror = self.mirror(old, new).await?;
         let mut steps = HandOver { mirror: &mirror, plan, rounds: OffsetRounds::default() };
         if old.role() == PairRole::Main {
@@ -83,6 +86,7 @@ impl ClusterPair {
             });
             ready.await.map_err(|error| refused(format_args!("nothing was changed: {error}")))?;
         }
+        let omissions = steps.omissions().await?;
         let fenced = format!("it has fenced {}, which --cancel takes back", old.name());
         let copied = until(Instant::now() + plan.within, waiting, async || {
             Box::pin(steps.check_after_fence(old)).await
@@ -91,7 +95,7 @@ impl ClusterPair {
             Ok(()) => new.step(PairStep::TakeOver, PairRole::Main).await,
             Err(error) => Err(error),
         };
-        promoted.map_err(|error| error.after(Some(fenced)))
+        promoted.map(|()| omissions).map_err(|error| error.after(Some(fenced)))
     }
 
     /// Lifts the fence of a switch. The standby first raises its term, so that a promotion which is
@@ -101,15 +105,19 @@ impl ClusterPair {
     /// If the standby is promoted already, or a cluster does not answer.
     pub async fn cancel_switch(&self) -> Result<Vec<String>> {
         let mut both = self.see_both(None).await?;
-        both.sort_by_key(|cluster| cluster.role() == PairRole::Standby);
+        both.sort_by_key(|own| (own.role() == PairRole::Standby, Reverse(own.state.term)));
         let [mut old, mut standby] = both;
         let is_raised = standby.role() == PairRole::Standby
             && standby.names_as_peer(&old)
             && old.names_as_peer(&standby)
             && standby.state.term == old.state.term + 1;
+        // Somebody has fenced a new main cluster, whose peer cannot be promoted.
+        let has_no_standby = (old.role(), standby.role()) == (PairRole::Fenced, PairRole::Fenced)
+            && old.names_as_peer(&standby)
+            && old.state.term > standby.state.term;
         if old.feeds(&standby) && old.role() == PairRole::Fenced {
             standby.step(PairStep::RaiseTerm, PairRole::Standby).await?;
-        } else if !(is_raised || old.feeds(&standby)) {
+        } else if !(is_raised || has_no_standby || old.feeds(&standby)) {
             let roles = roles_text(&[Ok(old), Ok(standby)]);
             return Err(refused(format_args!("no switch can be cancelled, because {roles}")));
         }

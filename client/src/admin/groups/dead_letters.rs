@@ -6,7 +6,10 @@ use std::str::FromStr;
 use waymark_proto::dead_letter;
 use waymark_proto::ids::TopicId;
 use waymark_proto::names::check_topic_name;
+use waymark_proto::v1 as wire;
 
+use crate::admin::Admin;
+use crate::error::{ErrorCode, Result};
 use crate::record::{ConsumerRecord, Header, TopicPartition};
 
 /// The start of the names of all headers that a node gives a letter.
@@ -98,6 +101,25 @@ impl DeadLetter {
     /// Returns whether the original of `next` comes later in the same partition.
     pub(super) fn precedes(&self, next: &Self) -> bool {
         self.at == next.at && self.topic_id == next.topic_id && self.offset < next.offset
+    }
+}
+
+impl Admin {
+    /// Returns the id of the topic here that has mirrored a letter's topic, with equal offsets.
+    pub(super) async fn id_of_copy(&self, job: &DeadLetter) -> Result<Option<TopicId>> {
+        let described = match self.mirror_calls().describe(&[job.at.topic.to_string()]).await {
+            Err(error)
+                if error.is(ErrorCode::TopicNotFound) || error.is(ErrorCode::Unsupported) =>
+            {
+                return Ok(None);
+            }
+            described => described?,
+        };
+        let is_copy = |topic: &wire::MirrorTopic| {
+            topic.source.as_ref().is_some_and(|source| source.topic_id == job.topic_id.0[..])
+        };
+        let copy = described.into_iter().find(is_copy).and_then(|copy| copy.topic);
+        Ok(copy.and_then(|copy| TopicId::from_slice(&copy.topic_id).ok()))
     }
 }
 

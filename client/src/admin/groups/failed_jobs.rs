@@ -126,8 +126,11 @@ impl OriginalReader<'_> {
             Some(known) => known,
             None => match Box::pin(self.admin.describe_topic(&*job.at.topic)).await {
                 Ok(topic) if topic.id == job.topic_id => Ok(0),
+                Ok(_) => {
+                    Box::pin(self.admin.id_of_copy(job)).await.map(|id| id.map_or(i64::MAX, |_| 0))
+                }
                 Err(error) if !error.is(ErrorCode::TopicNotFound) => Err(error),
-                _ => Ok(i64::MAX),
+                Err(_) => Ok(i64::MAX),
             },
         };
         let mut original = None;

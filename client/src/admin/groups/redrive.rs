@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
+use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;
 use wire::RedriveVerdict;
 
@@ -274,7 +275,23 @@ impl RunningRedrive<'_> {
 
     async fn call(&self, letters: &[&OpenLetter]) -> Result<Vec<RedriveVerdict>> {
         let Some(first) = letters.first().map(|letter| &letter.job) else { return Ok(Vec::new()) };
-        let topic_id = Bytes::copy_from_slice(&first.topic_id.0);
+        match self.call_in(first.topic_id, letters).await {
+            Err(error)
+                if error.is(ErrorCode::TopicNotFound) || error.is(ErrorCode::TopicIdMismatch) =>
+            {
+                let copy = Box::pin(self.admin.id_of_copy(first)).await?;
+                self.call_in(copy.ok_or(error)?, letters).await
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn call_in(
+        &self,
+        topic: TopicId,
+        letters: &[&OpenLetter],
+    ) -> Result<Vec<RedriveVerdict>> {
+        let (first, topic_id) = (&letters[0].job, Bytes::copy_from_slice(&topic.0));
         let request = &wire::RedriveRequest {
             group_id: self.group.to_owned(),
             topic: Some(wire::TopicRef { name: first.at.topic.as_ref().to_owned(), topic_id }),

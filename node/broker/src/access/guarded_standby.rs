@@ -11,14 +11,13 @@ use waymark_node_state::groups::Actor;
 use waymark_node_state::mirror::ImportOffsets;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicPartition};
-use waymark_proto::mirror::MirrorProblemKind;
 use waymark_proto::printable::printable;
 use waymark_proto::tls::CertificateId;
 
 use super::Operation::{Alter, Describe, Read};
 use super::{Guard, Resource, USER, is_super_user};
 use crate::admin::NamedTopic;
-use crate::mirror::of_mirror;
+use crate::mirror::{advice_for_a_standby, of_mirror};
 use crate::refusal::failure;
 use crate::standby::{
     CatalogImport, CatalogPage, CopiedRow, MirrorFinding, MirrorReport, PairChange, PairRole,
@@ -87,25 +86,20 @@ impl Guard {
         if is_local { Ok(()) } else { self.check_main() }
     }
 
-    /// A standby deletes only a topic whose copy has stopped for good, so that it can begin again.
+    /// A standby deletes only a topic that only a new copy mends.
     pub(super) async fn check_deletion(
         &self,
         topic: &NamedTopic,
         deadline: Instant,
     ) -> Result<(), Failure> {
-        use MirrorProblemKind::{Deleted, Diverged, Recreated};
         if self.parts().store.pair_role() != Some(PairRole::Standby) {
             return Ok(());
         }
         let admin = &self.parts().admin;
         let id = admin.topic(topic).await?.id;
         let described = admin.describe_mirrors(Some(vec![id]), deadline).await?;
-        let mut stops = described
-            .iter()
-            .flat_map(|topic| &topic.partitions)
-            .filter_map(|one| one.progress.stop);
-        let has_ended =
-            stops.any(|stop| [Deleted, Diverged, Recreated].map(i32::from).contains(&stop.kind));
+        let mut partitions = described.iter().flat_map(|topic| &topic.partitions);
+        let has_ended = partitions.any(|one| advice_for_a_standby("", &one.progress).is_some());
         let is_own = admin.topic_mirror(id).is_none_or(|mirror| mirror.is_promoted);
         if has_ended || is_own { Ok(()) } else { self.check_main() }
     }

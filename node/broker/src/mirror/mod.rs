@@ -19,7 +19,7 @@ use waymark_proto::ids::{TopicId, TopicPartition};
 
 pub(crate) use self::imports::import_starts;
 pub use self::status::MirrorLag;
-pub(crate) use self::status::health_notes;
+pub(crate) use self::status::{advice_for_a_standby, health_notes};
 use crate::Broker;
 use crate::admin::{DescribedMirror, GroupOffsets, MirrorAdmin, MirrorRequest};
 use crate::refusal::refused;

@@ -11,7 +11,7 @@ use waymark_node_state::catalog::{Catalog, TopicEntry};
 use waymark_node_state::mirror::MirrorProgress;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
-use waymark_proto::mirror::problem_text;
+use waymark_proto::mirror::{MirrorProblemKind, problem_text};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::is_mirror;
@@ -76,6 +76,12 @@ pub(super) async fn describe(
         let at = |number| TopicPartition { topic: topic.id, partition: PartitionId(number) };
         let own = statuses.range(at(0)..=at(i32::MAX));
         partitions.extend(own.filter_map(|(_, status)| partition(&topic.name, status, now_ms)));
+        if is_passive {
+            for partition in partitions.iter_mut() {
+                partition.warning = advice_for_a_standby(&topic.name, &partition.progress)
+                    .or(partition.warning.take());
+            }
+        }
     }
     Ok(described)
 }
@@ -131,6 +137,25 @@ fn warning(
              Run `{verify}`"
         )
     })
+}
+
+/// Says why only a new copy mends a topic of a standby, which promotes no single topic.
+pub(crate) fn advice_for_a_standby(topic: &str, progress: &MirrorProgress) -> Option<String> {
+    use MirrorProblemKind::{Deleted, Diverged, Recreated};
+    let why = match progress.stop.and_then(|stop| MirrorProblemKind::try_from(stop.kind).ok()) {
+        Some(Deleted) => "the main cluster has deleted it. To remove the copy",
+        Some(Recreated) => "the main cluster has deleted it, and created it again. To copy it anew",
+        Some(Diverged) => {
+            "the main cluster no longer has records that were copied. To copy it anew"
+        }
+        None if progress.unverified_below.is_some() => {
+            "the copy has lagged by more than delete.retention.ms, so it may lack a tombstone. If \
+             `waymark mirror verify` with the pair's --config finds a difference, copy it anew"
+        }
+        _ => return None,
+    };
+    let delete = SuggestedCommand::new("topic delete").operand(topic);
+    Some(format!("{why}: run `{delete}` at the standby, and not at the main cluster"))
 }
 
 /// Names the mirror topics that have a problem or lag. The cluster itself stays healthy.

@@ -5,21 +5,16 @@ use waymark_node_broker::admin::{
 };
 use waymark_node_broker::limits::{MAX_METADATA, group_id};
 use waymark_node_state::groups::Actor;
-use waymark_node_state::mirror::{
-    Import, ImportOffsets, MirrorChange, MirrorSource, OffsetImport, StopCause,
-};
+use waymark_node_state::mirror::{Import, ImportOffsets, MirrorChange, OffsetImport, StopCause};
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::TopicId;
 use waymark_proto::mirror::COPIED_KEYS;
 use waymark_proto::v1;
 use waymark_proto::v1::change_mirror_request::Change;
 
 use super::fields::{by_id, count, known, optional, topic_id, unsigned};
+use super::mirror_source::source;
 use crate::convert::topics::{id_bytes, new_topic, topic_ref};
 use crate::refusal::{invalid, missing};
-
-/// The longest name of a mirror, and the longest id of its source, in bytes.
-const MAX_NAME: usize = 255;
 
 pub(crate) fn change(request: v1::ChangeMirrorRequest) -> Result<MirrorRequest, Failure> {
     let (topic, change) = match request.change.ok_or_else(|| missing("change"))? {
@@ -51,19 +46,6 @@ fn copied_config(config: v1::ConfigValue) -> Result<(String, String), Failure> {
         return Err(invalid("configs", "settings that a mirror copies"));
     }
     Ok((config.key, config.value.ok_or_else(|| missing("configs: a value"))?))
-}
-
-pub(super) fn source(given: Option<v1::MirrorSource>) -> Result<MirrorSource, Failure> {
-    let given = given.ok_or_else(|| missing("source"))?;
-    if given.mirror_name.len() > MAX_NAME {
-        return Err(invalid("source.mirror_name", "at most 255 bytes"));
-    }
-    if !(1..=MAX_NAME).contains(&given.cluster_id.len()) {
-        return Err(invalid("source.cluster_id", "1 to 255 bytes"));
-    }
-    let id = (!given.topic_id.is_empty()).then(|| TopicId::from_slice(&given.topic_id));
-    let topic_id = id.transpose().map_err(|_| invalid("source.topic_id", "16 bytes, or empty"))?;
-    Ok(MirrorSource { mirror_name: given.mirror_name, cluster_id: given.cluster_id, topic_id })
 }
 
 pub(crate) fn import(request: v1::ImportBatchesRequest) -> Result<Import, Failure> {

@@ -10,6 +10,7 @@ mod fuzz;
 pub(super) mod group_history;
 pub(super) mod groups;
 pub(super) mod mirror;
+mod mirror_source;
 pub(super) mod nodes;
 pub(super) mod offsets;
 pub(super) mod produce;

@@ -11,7 +11,7 @@ use waymark_proto::v1;
 use waymark_proto::v1::change_pair_request::Change;
 
 use super::fields::{count, known, optional, topic_id, unsigned};
-use super::mirror::source;
+use super::mirror_source::source;
 use crate::refusal::{invalid, missing};
 
 /// The longest name of a cluster or a mirror, and the longest id of a cluster, in bytes.
@@ -35,21 +35,29 @@ fn peer(given: v1::PairPeer) -> Result<PairPeer, Failure> {
 
 pub(crate) fn change(given: Option<Change>) -> Result<PairChange, Failure> {
     Ok(match given.ok_or_else(|| missing("change"))? {
-        Change::BecomeMain(given) => PairChange::BecomeMain(peer(given)?),
-        Change::BecomeStandby(given) => {
+        Change::BecomeMain(become_main) => PairChange::BecomeMain(peer(become_main)?),
+        Change::BecomeStandby(become_standby) => {
             let adopted = |one: v1::AdoptTopic| {
                 Ok((topic_id("topic_id", &one.topic_id)?, source(one.source)?))
             };
             let deleted =
-                given.deleted_topic_ids.iter().map(|id| topic_id("deleted_topic_ids", id));
+                become_standby.deleted_topic_ids.iter().map(|id| topic_id("deleted_topic_ids", id));
             PairChange::BecomeStandby {
-                peer: peer(given.peer.ok_or_else(|| missing("peer"))?)?,
-                adopted: given.adopted.into_iter().map(adopted).collect::<Result<_, Failure>>()?,
+                peer: peer(become_standby.peer.ok_or_else(|| missing("peer"))?)?,
+                adopted: become_standby
+                    .adopted
+                    .into_iter()
+                    .map(adopted)
+                    .collect::<Result<_, Failure>>()?,
                 deleted: deleted.collect::<Result<_, _>>()?,
             }
         }
-        Change::FailOver(given) => PairChange::FailOver {
-            copied_ends: given.copied_ends.into_iter().map(|one| (one.topic, one.ends)).collect(),
+        Change::FailOver(fail_over) => PairChange::FailOver {
+            copied_ends: fail_over
+                .copied_ends
+                .into_iter()
+                .map(|one| (one.topic, one.ends))
+                .collect(),
         },
         Change::Step(step) => match known("step", step)? {
             v1::PairStep::TakeOver => PairChange::TakeOver,
@@ -59,16 +67,16 @@ pub(crate) fn change(given: Option<Change>) -> Result<PairChange, Failure> {
             v1::PairStep::Unpair => PairChange::Unpair,
             v1::PairStep::Unspecified => return Err(missing("step")),
         },
-        Change::ConfirmErasure(given) => PairChange::ConfirmErasure(
-            text("topic", given.topic, LONGEST_NAME)?,
-            given.mark.cast_unsigned(),
+        Change::ConfirmErasure(confirm_erasure) => PairChange::ConfirmErasure(
+            text("topic", confirm_erasure.topic, LONGEST_NAME)?,
+            confirm_erasure.mark.cast_unsigned(),
         ),
-        Change::RestoreSchema(given) => PairChange::RestoreSchema(RestoredSchema {
-            id: given.id,
-            subject: text("subject", given.subject, LONGEST_TEXT)?,
-            schema: StoredSchema::decode(given.schema)
+        Change::RestoreSchema(restore_schema) => PairChange::RestoreSchema(RestoredSchema {
+            id: restore_schema.id,
+            subject: text("subject", restore_schema.subject, LONGEST_TEXT)?,
+            schema: StoredSchema::decode(restore_schema.schema)
                 .map_err(|_| invalid("schema", "an exported row"))?,
-            referenced_ids: given.referenced_ids,
+            referenced_ids: restore_schema.referenced_ids,
             author: String::new(),
         }),
     })

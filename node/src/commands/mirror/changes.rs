@@ -66,7 +66,7 @@ fn partition(text: &str) -> Result<TopicPartition, String> {
 }
 
 pub(super) async fn promote(given: &PromoteArguments, invocation: &Invocation<'_>) -> Printed {
-    given.source.file.refuse_pair("standby switch` or `failover")?;
+    given.source.file.refuse_pair("`waymark standby switch` or `failover`")?;
     let printed = match given.force {
         true => promote_by_force(given, invocation).await?,
         false => promote_as_planned(given, invocation).await?,
@@ -172,7 +172,7 @@ fn forced(topic: &MirrorTopic) -> String {
 }
 
 pub(super) async fn adopt(given: &AdoptArguments, invocation: &Invocation<'_>) -> Printed {
-    given.source.file.refuse_pair("standby rejoin")?;
+    given.source.file.refuse_pair("`waymark standby rejoin`")?;
     let mirror = given.source.connect(invocation).await?;
     let (mut adopted, mut refused, mut text) = (Vec::new(), Vec::new(), Vec::new());
     for name in &given.names {

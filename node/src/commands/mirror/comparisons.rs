@@ -71,10 +71,7 @@ pub(super) async fn verify(given: &VerifyArguments, invocation: &Invocation<'_>)
 }
 
 pub(super) async fn acls(given: &AclsArguments, invocation: &Invocation<'_>) -> Printed {
-    given
-        .source
-        .file
-        .refuse_pair("mirror run`, which copies all rights, and `waymark standby check")?;
+    given.source.file.refuse_pair("`waymark mirror run`, which copies all rights")?;
     let mirror = given.source.connect(invocation).await?;
     let plan = mirror.plan_acls(&given.keep).await.map_err(failure)?;
     if given.apply {

@@ -120,10 +120,7 @@ impl FileArgument {
     /// Refuses the file of a pair, and names the commands that a pair has instead.
     pub(super) fn refuse_pair(&self, instead: &str) -> Result<(), Failure> {
         let why = || {
-            HostCommand::failure(
-                Exit::Refused,
-                format!("the file describes a pair: use `waymark {instead}`"),
-            )
+            HostCommand::failure(Exit::Refused, format!("the file describes a pair: use {instead}"))
         };
         self.read()?.standby.map_or(Ok(()), |_| Err(why()))
     }

@@ -18,10 +18,6 @@ use super::super::results::{Printed, blocks, lines};
 use super::import_outcome::{ImportProgress, verdict};
 use super::other_registry::{OtherRegistry, in_path};
 
-const UNPAIRED: &str = "the other registry is Waymark's. If both take registrations, as after a \
-    disaster, they give the same ids and versions to different schemas, so records decode wrongly \
-    and no import works. For a standby, use `waymark standby pair`";
-
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct ImportArguments {
     /// The other registry, such as <http://registry:8081>
@@ -60,9 +56,8 @@ impl SourceVersion {
 /// Returns the text of metadata or of rules, unless all of its parts are empty.
 fn contract_part(given: Option<&Value>) -> Option<String> {
     let is_empty = |part: &Value| [Value::Null, json!({}), json!([])].contains(part);
-    let has_content =
-        |given: &&Value| !given.as_object().is_some_and(|all| all.values().all(is_empty));
-    given.filter(has_content).map(Value::to_string)
+    let is_blank = |given: &Value| given.as_object().is_some_and(|all| all.values().all(is_empty));
+    given.filter(|given| !is_blank(given)).map(Value::to_string)
 }
 
 #[derive(Debug, Deserialize)]
@@ -324,9 +319,7 @@ pub(super) async fn run(given: &ImportArguments, host: &HostCommand) -> Printed 
     let mut other = OtherRegistry::new(&given.url, settings.unwrap_or_default(), host.timeout())?;
     let admin = host.connect().await?.admin();
     let source = SourceRegistry::read(&mut other).await?;
-    if other.is_waymark().await {
-        print_note!("warning: {UNPAIRED}");
-    }
+    other.warn_if_waymark().await;
     let mut done = ImportProgress::default();
     let outcome = Box::pin(import(given, &admin, &source, &mut done)).await;
     outcome.map_err(|failure| failure.after(done.clause()))

@@ -12,6 +12,9 @@ use tokio::time::{sleep, timeout};
 use waymark_client::cli::{Exit, Failure, HostCommand};
 use waymark_proto::http_client::{HttpConnection, HttpDialer, ProxyError};
 
+const UNPAIRED: &str = "the other registry is Waymark's. If both take registrations, as after a \
+    disaster, they give the same ids and versions to different schemas, so records decode wrongly \
+    and no import works. For a standby, use `waymark standby pair`";
 /// The largest response, which may be a list of all subjects.
 const MOST_BYTES: usize = 32 << 20;
 /// The pauses after the status 429. Together they outlast a limit that counts by the minute.
@@ -109,10 +112,14 @@ impl OtherRegistry {
         }
     }
 
-    /// Returns whether it is Waymark's, which names its manual for a route that it lacks.
-    pub(super) async fn is_waymark(&mut self) -> bool {
+    /// Only Waymark's registry names its manual for a route that it lacks.
+    pub(super) async fn warn_if_waymark(&mut self) {
         let answered = self.exchange_in_time("/v1/metadata/version").await;
-        answered.is_ok_and(|(_, body)| String::from_utf8_lossy(&body).contains("docs/schemas.md"))
+        if answered
+            .is_ok_and(|(_, body)| String::from_utf8_lossy(&body).contains("docs/schemas.md"))
+        {
+            print_note!("warning: {UNPAIRED}");
+        }
     }
 
     async fn exchange_in_time(&mut self, path: &str) -> io::Result<(StatusCode, Bytes)> {

@@ -128,6 +128,13 @@ async fn promote_mirror(given: &FailoverArguments, invocation: &Invocation<'_>) 
     Err(HostCommand::failure(Exit::Refused, format!("nothing was changed: {why}")))
 }
 
+fn count(number: impl std::fmt::Display, noun: &str) -> String {
+    match format!("{number}").as_str() {
+        "1" => format!("1 {noun}"),
+        number => format!("{number} {noun}s"),
+    }
+}
+
 fn text(drill: &Drill) -> String {
     let table = |header: &[&str], rows: Vec<Vec<String>>| {
         if rows.is_empty() { String::new() } else { HostCommand::table(header, rows) }
@@ -145,8 +152,12 @@ fn text(drill: &Drill) -> String {
     let lost: i64 = drill.topics.iter().map(|topic| topic.records).sum();
     let repeated: i64 = drill.groups.iter().map(|group| group.records).sum();
     let mut totals = vec![
-        format!("not copied: {lost} records of {} topics", drill.topics.len()),
-        format!("read again: {repeated} records by {} groups", drill.groups.len()),
+        format!("not copied: {} of {}", count(lost, "record"), count(drill.topics.len(), "topic")),
+        format!(
+            "read again: {} by {}",
+            count(repeated, "record"),
+            count(drill.groups.len(), "group")
+        ),
     ];
     totals.extend(
         drill
@@ -162,10 +173,10 @@ fn text(drill: &Drill) -> String {
         .catalog_changes
         .iter()
         .take(NAMED_CHANGES)
-        .map(|change| format!("not copied: a change that {change}"));
+        .map(|change| format!("the next copy {change}"));
     let more = drill.catalog_changes.len().checked_sub(NAMED_CHANGES).filter(|more| *more > 0);
-    let more =
-        more.map(|more| format!("not copied: {more} more changes, which --output json lists"));
+    let more = more
+        .map(|more| format!("the next copy makes {more} more changes, which --output json lists"));
     let erasures = drill
         .pending_erasures
         .iter()

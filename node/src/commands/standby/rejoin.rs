@@ -141,7 +141,7 @@ fn text(outcome: &Rejoined) -> String {
         closing.push("Nothing was deleted. Run it again with --replace, which deletes the diverged topics and copies them anew.".to_owned());
     } else if outcome.diverged.iter().any(|saved| saved.records > 0) {
         closing.push(
-            "Nothing was replayed. `waymark produce TOPIC --input json` reads a saved file."
+            "Nothing was replayed. `waymark produce TOPIC --input json` reads a saved file. A topic that validates schemas refuses a restored one until you register it."
                 .to_owned(),
         );
     }

@@ -14,6 +14,7 @@ mod mirrors;
 mod pair_contents;
 mod pair_roles;
 pub mod pools;
+mod producer_ids;
 mod restore;
 pub mod steps;
 mod successors;
@@ -36,6 +37,7 @@ pub use topology::{BalanceSettings, Move, NodeList, NodePhase, NodeRecord, Shard
 pub(crate) use topology::{Registration, Topology};
 use waymark_proto::ids::{ClusterId, NodeId, ShardId, TopicId};
 
+use self::producer_ids::PRODUCER_SALT_BITS;
 use super::access::{AccessChange, AccessState};
 use super::command::{CatalogCommand, NodeEntry, ShardEntry};
 use super::feature::{Feature, Features};
@@ -45,10 +47,6 @@ use super::schemas::{SchemaChange, SchemaEntry, SchemaRegistry};
 use super::standby::Pairing;
 use super::tiering::BucketClaim;
 use super::topic_config::TopicDefaults;
-
-/// Bits of a producer id below the cluster's salt.
-const PRODUCER_COUNTER_BITS: u32 = 40;
-const PRODUCER_SALT_BITS: u32 = 23;
 
 /// The catalog of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -270,28 +268,6 @@ impl Catalog {
             self.note_change();
         }
         Reply::Done
-    }
-
-    /// Allocates a contiguous range of ids. A range is never reused, even if the node did not
-    /// exhaust it. Ranges are not metadata, so the version that watchers see is unchanged.
-    fn allocate_producer_ids(&mut self, count: i32) -> Result<Reply, Refusal> {
-        if count < 1 {
-            return Err(Refusal::Invalid(format!("a run of ids must be at least 1, got {count}")));
-        }
-        let end = self.next_producer + i64::from(count);
-        if end > 1 << PRODUCER_COUNTER_BITS {
-            return Err(Refusal::Invalid("the cluster has no producer ids left".to_owned()));
-        }
-        let first = self.next_producer_id();
-        self.next_producer = end;
-        self.dirty.root = true;
-        Ok(Reply::ProducerIds { first, count })
-    }
-
-    /// Returns the first producer id that is not allocated yet.
-    fn next_producer_id(&self) -> i64 {
-        let salt = self.bootstrap.map_or(0, |bootstrap| bootstrap.producer_salt);
-        (salt << PRODUCER_COUNTER_BITS) | self.next_producer
     }
 
     /// Increments the metadata version. Called for every change that is visible in metadata.

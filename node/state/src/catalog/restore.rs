@@ -12,9 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use waymark_node_base::mutants;
 use waymark_proto::ids::{ClusterId, ReplicaId, ShardId, TopicId, TopicPartition};
 
-use super::{
-    Bootstrap, Catalog, PRODUCER_COUNTER_BITS, PRODUCER_SALT_BITS, TopicEntry, TopicPhase, Topology,
-};
+use super::producer_ids::{PRODUCER_COUNTER_BITS, PRODUCER_SALT_BITS};
+use super::{Bootstrap, Catalog, TopicEntry, TopicPhase, Topology};
 use crate::command::NodeEntry;
 use crate::feature::Feature;
 use crate::groups::{Actor, ChangeKind, ExpelCause, GroupChange, GroupEntry, GroupReset};

@@ -149,7 +149,6 @@ fn unknown_kind(payload: &[u8]) -> DecodeError {
 }
 
 /// Has no wildcard arm, so that a new kind does not compile without its decoder.
-#[allow(clippy::too_many_lines, reason = "a table with a line for each kind")]
 fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
     match kind {
         Kind::Produce(it) => shard_commands::produce(it, ProduceKind::Original),
@@ -197,19 +196,18 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::Marker(it) => transactions::marker(it),
         Kind::ForgetTopic(it) => Ok(Command::ForgetTopic { topic: values::topic(&it.topic_id)? }),
         #[rustfmt::skip]
-        Kind::Schema(_) | Kind::CreateTopicWithSchemas(_) | Kind::AlterTopicWithSchemas(_)
-        | Kind::MirrorTopic(_) | Kind::CreateTopicWithReadOnly(_) | Kind::AlterTopicWithReadOnly(_)
-        | Kind::FoundCluster(_) | Kind::CreatePool(_) | Kind::ShardBorn(_) | Kind::CreateTopic(_)
-        | Kind::CreateTopicWithKafkaKeys(_) | Kind::CreateTopicWithCompaction(_)
-        | Kind::CreateTopicWithLargeMessageLimit(_) | Kind::TopicStep(_) | Kind::AlterTopic(_)
-        | Kind::AlterTopicWithKafkaKeys(_) | Kind::AlterTopicWithCompaction(_)
-        | Kind::AlterTopicWithLargeMessageLimit(_) | Kind::ScatterSlots(_) | Kind::Standby(_)
-        | Kind::AddPartitions(_) | Kind::DeleteTopic(_) | Kind::DeleteTopicKeepingEpoch(_)
-        | Kind::PreferLeader(_) | Kind::AdmitDisk(_) | Kind::ReplaceReplica(_)
-        | Kind::ReplicaReplaced(_) | Kind::AllocateProducerIds(_) | Kind::Access(_)
-        | Kind::Topology(_) | Kind::Audited(_) | Kind::AlterGroup(_) | Kind::ActivateFeatures(_)
-        | Kind::CreateTopicWithTiering(_) | Kind::AlterTopicWithTiering(_) | Kind::ClaimBucket(_)
-        | Kind::AuditTopic(_) | Kind::AuditedFairly(_) | Kind::AlterTopicDefaults(_)
+        Kind::CreateTopicWithLargeMessageLimit(_) | Kind::AlterTopicWithLargeMessageLimit(_)
+        | Kind::CreateTopicWithCompaction(_) | Kind::CreateTopicWithKafkaKeys(_) | Kind::Topology(_)
+        | Kind::AlterTopicWithCompaction(_) | Kind::CreateTopicWithReadOnly(_) | Kind::CreatePool(_)
+        | Kind::AlterTopicWithKafkaKeys(_) | Kind::DeleteTopicKeepingEpoch(_) | Kind::MirrorTopic(_)
+        | Kind::CreateTopicWithSchemas(_) | Kind::AlterTopicWithReadOnly(_) | Kind::AddPartitions(_)
+        | Kind::CreateTopicWithTiering(_) | Kind::AlterTopicWithSchemas(_) | Kind::ReplaceReplica(_)
+        | Kind::AlterTopicWithTiering(_) | Kind::AllocateProducerIds(_) | Kind::ActivateFeatures(_)
+        | Kind::AlterTopicDefaults(_) | Kind::ReplicaReplaced(_) | Kind::AuditedFairly(_)
+        | Kind::FoundCluster(_) | Kind::ScatterSlots(_) | Kind::PreferLeader(_) | Kind::ShardBorn(_)
+        | Kind::CreateTopic(_) | Kind::DeleteTopic(_) | Kind::ClaimBucket(_) | Kind::AlterTopic(_)
+        | Kind::AlterGroup(_) | Kind::AuditTopic(_) | Kind::TopicStep(_) | Kind::AdmitDisk(_)
+        | Kind::Standby(_) | Kind::Audited(_) | Kind::Schema(_) | Kind::Access(_)
         => from_catalog_kind(kind).map(Command::Catalog),
     }
 }

@@ -217,7 +217,9 @@ impl Disk for RealDisk {
         blocking(move || {
             // XFS and ext4 report a project quota only when queried for a folder.
             let stat = rustix::fs::statvfs(&*root)?;
-            let (total, free) = (stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize);
+            // As for `df`, the blocks that are reserved for others are neither used nor free.
+            let usable = stat.f_blocks.saturating_sub(stat.f_bfree) + stat.f_bavail;
+            let (total, free) = (usable * stat.f_frsize, stat.f_bavail * stat.f_frsize);
             Ok(Space { total, free })
         })
         .await

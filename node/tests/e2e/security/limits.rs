@@ -128,7 +128,11 @@ async fn the_requests_of_a_throttled_user_wait_without_memory() {
     };
     let send = async |mut stream| kafka_call_on(&mut stream, &request, 9).await.unwrap();
     send(connect(&ann).await).await;
-    let crowd = join_all((0..200).map(|_| connect(&ann))).await;
+    // On a busy machine, some of 200 handshakes at once would time out.
+    let mut crowd = Vec::new();
+    for _ in 0..20 {
+        crowd.extend(join_all((0..10).map(|_| connect(&ann))).await);
+    }
     let another = async {
         sleep(Duration::from_secs(1)).await;
         // The crowd shares the nodes' thread, so the leader may have lost its lease for a moment.

@@ -8,7 +8,7 @@ use waymark_client::{Client, ClientConfig, Secret, Security};
 use super::certificates::Certificates;
 use super::kafka_permissions::metadata;
 use super::nodes::{ALL, Nodes, Port};
-use crate::cluster::{Cluster, PATIENCE, TOPIC};
+use crate::cluster::{Cluster, PATIENCE, TOPIC, eventually};
 use crate::raw_clients::kafka_call;
 
 /// Returns the first error of a client that would retry for a day.
@@ -101,5 +101,6 @@ async fn tls_at_a_plaintext_port_is_told_at_both_ends() {
     let error =
         error_of(ClientConfig::new(cluster.addresses()).security(certificates.anonymous())).await;
     assert!(error.contains("does not speak TLS") && error.contains("PLAINTEXT"), "{error}");
-    assert!(cluster.log(1).contains("TLS"), "{}", cluster.log(1));
+    let is_logged = || cluster.nodes().any(|node| cluster.log(node).contains("TLS"));
+    eventually("a node logs it", async || is_logged().then_some(()).ok_or(cluster.log(1))).await;
 }

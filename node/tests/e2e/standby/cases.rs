@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::commands::waymark;
+use crate::mirror::standby::status_shows;
 use crate::running::Running;
 
 /// Two open clusters, and the mirror's file.
@@ -124,4 +125,64 @@ async fn an_erasure_reaches_the_files_of_the_standby() {
     pair.await_check(|printed| !printed.contains("erasure")).await;
     assert!(!has_secret());
     assert!(west.run("consume people -e").contains("stays"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_switch_carries_failed_jobs_and_log_starts_and_names_missed_records() {
+    let mut pair = OpenPair::start().await;
+    let east = &pair.east;
+    pair.run("pair --main east");
+    east.run("topic create failed -c errors.deadletterqueue.group.enable=true");
+    east.run("topic create __own");
+    east.run("topic create late --partitions 1");
+    east.run("group alter workers --set share.auto.offset.reset=earliest --set errors.deadletterqueue.topic.name=failed");
+    east.run_with(&format!("produce {TOPIC}"), &numbers(3));
+    east.run(&format!("consume {TOPIC} --share workers -n 1"));
+    east.run(&format!("group give-up workers --topic {TOPIC} --partition 0 --offset 1"));
+    east.run(&format!("consume {TOPIC} --share workers -e"));
+    east.run_with("produce late", &numbers(2));
+    let mirror = pair.start_mirror();
+    pair.await_check(|printed| printed.contains("topic __own: it is excluded")).await;
+    pair.await_check(|printed| printed.contains("not copied: 0 records")).await;
+    drop(mirror);
+
+    east.run_with("produce late", &numbers(8));
+    east.run("topic delete-records late -p 0 --before 5");
+    let _mirror = pair.start_mirror();
+    pair.await_check(|printed| printed.contains("note: topic late: 3 offsets were")).await;
+    east.run("topic delete-records late -p 0 --before 7");
+    // A main cluster that lacks a node is the usual reason for a switch.
+    pair.east.kill(3);
+    let west = &pair.west;
+    assert!(pair.run("switch --to west --leave __own").contains("topic late: 3 offsets"));
+    assert_eq!(west.run("consume late -e").lines().count(), 3);
+    assert!(west.run("group redrive workers").contains("redrove 1 record"));
+    pair.east.boot(3);
+    pair.await_check(|printed| printed.contains("read again: 1 record by")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rejoin_replaces_a_topic_that_has_lost_its_first_records_and_lists_changed_subjects() {
+    let pair = OpenPair::start().await;
+    let OpenPair { east, west, .. } = &pair;
+    pair.run("pair --main east");
+    east.run_with(&format!("produce {TOPIC}"), &numbers(10));
+    let mirror = pair.start_mirror();
+    pair.await_check(|printed| printed.contains("not copied: 0 records")).await;
+    drop(mirror);
+    east.run(&format!("topic delete-records {TOPIC} -p 0 --before 6"));
+    east.run("schema set orders-value --compatibility full");
+    assert!(pair.run("failover --accept-loss").contains("east is fenced"));
+    pair.assert_refused("fence west", "The former main cluster is east");
+
+    let save = east.path("saved".to_owned());
+    let rejoined = pair.run(&format!("rejoin --save {} --replace", save.display()));
+    assert!(rejoined.contains(r#"only east has subject "orders-value""#), "{rejoined}");
+    let _mirror = pair.start_mirror();
+    pair.await_check(|printed| printed.contains("not copied: 0 records")).await;
+    assert_eq!(east.run(&format!("consume {TOPIC} -e")).lines().count(), 10);
+
+    west.run(&format!("topic delete {TOPIC}"));
+    status_shows(east, "at the standby, and not at the main cluster").await;
+    east.run(&format!("topic delete {TOPIC}"));
 }

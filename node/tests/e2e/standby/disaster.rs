@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::ops::RangeInclusive;
 
-use super::programs::{Acknowledged, Programs};
+use super::programs::{Acknowledged, ShopPrograms};
 use crate::cluster::eventually;
 use crate::kafka_clients::secured::cluster::{PASSWORD, SecuredCluster, SecuredPort};
 use crate::mirror::guide::Guide;
@@ -123,7 +123,7 @@ async fn every_program_goes_on_after_a_failover_and_no_acknowledged_record_is_go
     let mut set_up = files.section("Set up");
     set_up.run("standby pair");
     let mirror = set_up.start_mirror();
-    let programs = Programs::start(&east, "first", &acks).await;
+    let programs = ShopPrograms::start(&east, "first", &acks).await;
     await_orders(&acks, 100).await;
     await_ready(&set_up).await;
     files.section("Check").run("standby check");
@@ -136,7 +136,7 @@ async fn every_program_goes_on_after_a_failover_and_no_acknowledged_record_is_go
     drop(programs);
     files.section("Fail over").run("standby failover");
     let _mirror = set_up.start("waymark mirror run --config pair.toml");
-    let mut programs = Programs::start(&west, "second", &acks).await;
+    let mut programs = ShopPrograms::start(&west, "second", &acks).await;
     await_orders(&acks, 50).await;
     programs.close_the_shop().await;
     await_invoices(&west).await;
@@ -150,7 +150,7 @@ async fn every_program_goes_on_after_a_failover_and_no_acknowledged_record_is_go
     rejoin.run("--replace");
     drop(programs);
     files.section("Switch").run("standby switch");
-    let mut programs = Programs::start(&east, "third", &acks).await;
+    let mut programs = ShopPrograms::start(&east, "third", &acks).await;
     await_orders(&acks, 20).await;
     programs.close_the_shop().await;
     await_invoices(&east).await;

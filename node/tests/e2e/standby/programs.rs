@@ -18,12 +18,12 @@ use crate::kafka_clients::secured::cluster::{PASSWORD, SecuredCluster, SecuredPo
 pub(super) type Acknowledged = Arc<Mutex<BTreeSet<String>>>;
 
 /// Both end when this is dropped.
-pub(super) struct Programs {
+pub(super) struct ShopPrograms {
     shop: JoinSet<Result<(), Error>>,
     _billing: JoinSet<()>,
 }
 
-impl Programs {
+impl ShopPrograms {
     /// Each order begins with `prefix`.
     pub(super) async fn start(
         at: &SecuredCluster,

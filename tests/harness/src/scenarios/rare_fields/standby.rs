@@ -1,6 +1,6 @@
 //! The step of a round that makes the calls of a pair, which a cluster of another term refuses.
 
-use waymark_proto::v1::FailureCode::{PolicyViolation, TopicNotFound};
+use waymark_proto::v1::FailureCode::{InvalidArgument, PolicyViolation, TopicNotFound};
 use waymark_proto::v1::change_pair_request::Change;
 use waymark_proto::v1::{self, PairRole, PairStep};
 
@@ -9,7 +9,7 @@ use super::caller::{Checked, FieldCaller, same};
 /// The cluster has never been in a pair.
 const OTHER_TERM: i64 = 7;
 
-fn changes() -> [Change; 6] {
+fn changes() -> [Change; 5] {
     let peer = v1!(PairPeer { cluster_id: "a", name: "west", term: 8, id_ceiling: 100 });
     let source = v1!(MirrorSource { mirror_name: "rare", cluster_id: "a", topic_id: vec![1; 16] });
     let adopted = v1!(AdoptTopic { topic_id: vec![2; 16], source: source });
@@ -22,10 +22,6 @@ fn changes() -> [Change; 6] {
         Change::FailOver(v1!(FailOver { copied_ends: [ends] })),
         Change::Step(PairStep::Fence.into()),
         Change::ConfirmErasure(v1!(ErasureMark { topic: "a", mark: 1 })),
-        // The row has only a field that no release knows.
-        Change::RestoreSchema(v1! { RestoreSchema {
-            id: 1, subject: "a", schema: vec![0xf8, 0x07, 1], referenced_ids: [2],
-        } }),
     ]
 }
 
@@ -34,6 +30,10 @@ pub(super) async fn refuse_outside_of_a_pair(caller: &mut FieldCaller, name: &st
         let request = v1!(ChangePairRequest { term: OTHER_TERM, change: change });
         caller.refused(&request, PolicyViolation).await?;
     }
+    let no_row =
+        v1!(RestoreSchema { id: 1, subject: "a", schema: vec![0xff], referenced_ids: [2] });
+    let restore = v1!(ChangePairRequest { change: Change::RestoreSchema(no_row) });
+    caller.refused(&restore, InvalidArgument).await?;
     let row = v1!(RowChange { key: vec![16], value: bytes::Bytes::from_static(&[1]) });
     let import = v1! { ImportCatalogRequest {
         term: OTHER_TERM, revision: 1, import_id: 1, part: 1, is_last: true, changes: [row],

@@ -24,7 +24,7 @@ pub(super) type Stepped<T = ()> = Result<T, Box<dyn Error>>;
 
 /// What the main cluster has acknowledged, and what the reader has found.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct BillingHistory {
     attempts: u64,
     /// The schema of each order, by offset.
     schemas: BTreeMap<i64, i32>,
@@ -35,9 +35,9 @@ pub(super) struct Ledger {
     pub(super) violation: Option<String>,
 }
 
-/// Clones share the ledger.
+/// Clones share the history.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Billing(pub(super) Arc<Mutex<Ledger>>);
+pub(super) struct Billing(pub(super) Arc<Mutex<BillingHistory>>);
 
 pub(super) async fn append(client: &Client, topic: &str, value: Bytes) -> Stepped<i64> {
     let producer = client.producer(ProducerConfig::default()).await?;
@@ -64,21 +64,21 @@ impl Billing {
     /// Writes an order with a new schema.
     pub(super) async fn order(&self, client: &Client) -> Stepped {
         let number = {
-            let mut ledger = self.0.lock();
-            ledger.attempts += 1;
-            ledger.attempts
+            let mut history = self.0.lock();
+            history.attempts += 1;
+            history.attempts
         };
         let text = format!(r#"{{"type":"record","name":"R{number}","fields":[]}}"#);
         let schema = SchemaDefinition::new(SchemaType::Avro, text, Vec::new());
         let id = client.admin().register_schema(&format!("order-{number}"), &schema).await?.id;
         let value = Bytes::from(format!("order {number}"));
         let offset = append(client, ORDERS, value.clone()).await?;
-        let mut ledger = self.0.lock();
-        if ledger.schemas.values().any(|known| *known == id) {
-            ledger.violation = Some(format!("the id {id} names two schemas"));
+        let mut history = self.0.lock();
+        if history.schemas.values().any(|known| *known == id) {
+            history.violation = Some(format!("the id {id} names two schemas"));
         }
-        ledger.schemas.insert(offset, id);
-        ledger.orders.insert(value);
+        history.schemas.insert(offset, id);
+        history.orders.insert(value);
         Ok(())
     }
 

@@ -75,8 +75,8 @@ pub(super) fn run(sim: &mut SimRun, regions: &Regions, billing: &Billing) -> Res
     let east = regions.east.client(sim)?;
     order(sim, billing, &east, 1)?;
     let present = eventually(sim, async move |_| orders_at(&east).await)?;
-    let (ledger, saved) = (billing.0.lock(), saved.lock());
-    let lost = ledger.orders.iter().find(|own| !present.contains(*own) && !saved.contains(*own));
+    let (history, saved) = (billing.0.lock(), saved.lock());
+    let lost = history.orders.iter().find(|own| !present.contains(*own) && !saved.contains(*own));
     lost.map_or(Ok(()), |own| Err(Broken(format!("standby: {own:?} is neither copied nor saved"))))
 }
 
