@@ -207,8 +207,8 @@ fn list_offsets(
     let found = ListOffsetsPartitionResponse::default()
         .with_error_code(fenced(log, wanted.current_leader_epoch))
         .with_offset(if wanted.timestamp == -2 { log.start } else { log.end });
-    let topic = ListOffsetsTopicResponse::default().with_partitions(vec![found]);
-    kafka::ListOffsetsResponse::default().with_topics(vec![topic])
+    let topic = ListOffsetsTopicResponse::default().with_name(topic.name.clone());
+    kafka::ListOffsetsResponse::default().with_topics(vec![topic.with_partitions(vec![found])])
 }
 
 fn epoch_end(
