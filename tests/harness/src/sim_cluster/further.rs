@@ -26,6 +26,10 @@ impl SimCluster {
         Self { own_hosts: names.clone(), names, ..Self::new(nodes, seed) }
     }
 
+    pub(crate) fn correct_clocks(&self) {
+        self.machines.iter().for_each(|machine| machine.clock.correct());
+    }
+
     /// Returns how the commands of a pair reach this cluster.
     pub(crate) fn as_paired(&self, name: &str, seed: u64) -> PairedCluster {
         let addresses = |port| (1..=self.nodes()).map(move |node| format!("{}:{port}", host(node)));

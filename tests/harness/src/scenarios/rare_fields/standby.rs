@@ -1,6 +1,8 @@
 //! The step of a round that makes the calls of a pair, which a cluster of another term refuses.
 
-use waymark_proto::v1::FailureCode::{InvalidArgument, PolicyViolation, TopicNotFound};
+use waymark_proto::v1::FailureCode::{
+    ConditionFailed, InvalidArgument, PolicyViolation, TopicNotFound,
+};
 use waymark_proto::v1::change_pair_request::Change;
 use waymark_proto::v1::{self, PairRole, PairStep};
 
@@ -60,11 +62,11 @@ pub(super) async fn refuse_outside_of_a_pair(caller: &mut FieldCaller, name: &st
     caller.refused(&compact, TopicNotFound).await?;
     let offset = v1!(OffsetImport { topic_id: unknown, partition: 0, offset: 1 });
     let starts = v1!(ImportOffsetsRequest { group_id: name, offsets: [offset] });
-    caller.once(&v1!(ImportStartOffsetsRequest { starts: starts })).await?;
+    caller.refused(&v1!(ImportStartOffsetsRequest { starts: starts }), TopicNotFound).await?;
 
-    let first: v1::ExportCatalogResponse = caller.ask(&v1::ExportCatalogRequest::default()).await?;
-    // Another client may have changed the catalog since.
-    caller.once(&v1!(ExportCatalogRequest { version: first.version, after_key: vec![1] })).await?;
+    caller.send(&v1::ExportCatalogRequest::default()).await?;
+    let later_page = v1!(ExportCatalogRequest { version: "gone", after_key: vec![1] });
+    caller.refused(&later_page, ConditionFailed).await?;
     let described: v1::DescribePairResponse =
         caller.ask(&v1!(DescribePairRequest { with_copied_ends: true })).await?;
     let role = described.state.unwrap_or_default().role();

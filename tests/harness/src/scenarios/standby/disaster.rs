@@ -87,6 +87,8 @@ fn switch_back(
     billing: &Billing,
     west: Client,
 ) -> Result<(), Broken> {
+    // A switch waits until the copy is fresh, which the standby's nodes measure by their clocks.
+    regions.east.cluster.correct_clocks();
     let is_switched = Arc::new(AtomicBool::new(false));
     let (billing, has_ended) = (billing.clone(), Arc::clone(&is_switched));
     sim.hosts.client(async move {
@@ -102,7 +104,7 @@ fn switch_back(
     regions.command(sim, async |pair| {
         let mut plan = SwitchPlan::default();
         (plan.to, plan.within) = ("east".to_owned(), STEP_TIME);
-        pair.switch(&plan, &mut |_| {}).await
+        pair.switch(&plan, &mut |why| tracing::info!(why, "the switch waits")).await
     })?;
     is_switched.store(true, Ordering::SeqCst);
     Ok(())
