@@ -7,10 +7,22 @@ use crate::context::{Mirror, name_of, partition_of};
 use crate::error::Result;
 use crate::source::LogBound;
 
+/// Returns whether a partition may lag.
+type LagTest = fn(&wire::MirrorPartition) -> bool;
+
 impl Mirror {
     /// Returns the cause and the cure, if another attempt would wait in vain.
     pub(crate) async fn lasting_obstacle(&self, topics: &[wire::MirrorTopic]) -> Option<String> {
-        match self.open_transaction(topics).await {
+        self.obstacle_among(topics, |_| true).await
+    }
+
+    /// Like [`Self::lasting_obstacle`], but spares the source the partitions that report no lag.
+    pub(crate) async fn reported_obstacle(&self, topics: &[wire::MirrorTopic]) -> Option<String> {
+        self.obstacle_among(topics, |own| own.high_watermark < own.source_end).await
+    }
+
+    async fn obstacle_among(&self, topics: &[wire::MirrorTopic], lags: LagTest) -> Option<String> {
+        match self.open_transaction(topics, lags).await {
             Ok(None) => self.offset_beyond_the_end(topics).await,
             found => found.ok()?,
         }
@@ -21,8 +33,11 @@ impl Mirror {
         self.source.log_bound(topic.leader(at.partition)?, at, bound).await
     }
 
-    async fn open_transaction(&self, topics: &[wire::MirrorTopic]) -> Result<Option<String>> {
-        let lags = |own: &wire::MirrorPartition| own.high_watermark < own.source_end;
+    async fn open_transaction(
+        &self,
+        topics: &[wire::MirrorTopic],
+        lags: LagTest,
+    ) -> Result<Option<String>> {
         for topic in topics.iter().filter(|topic| topic.partitions.iter().any(lags)) {
             let at_source = self.source.topic(name_of(topic)).await?;
             for number in 0..at_source.partitions().min(topic.partition_count) {

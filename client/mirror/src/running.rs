@@ -123,7 +123,7 @@ impl Mirror {
         loop {
             sleep(self.options.intervals.stopped).await;
             let Ok(topics) = self.filled_topics().await else { continue };
-            let found = Box::pin(self.lasting_obstacle(&topics)).await;
+            let found = Box::pin(self.reported_obstacle(&topics)).await;
             let lasting = found.iter().filter(|_| found == before);
             let notes = lasting.map(|text| of_mirror(FindingKind::Note, text));
             self.findings.replace(Finder::Obstacles, notes.collect());
