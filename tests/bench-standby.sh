@@ -4,7 +4,10 @@
 WEST_BACKLOG=${WEST_BACKLOG:-1000000}
 
 # at_west COMMAND…: runs a function or a program against the second cluster.
-at_west() { port=$((port + 10)) folder=$folder/west WAYMARK_BOOTSTRAP=127.0.0.1:$((port + 10)) "$@"; }
+at_west() {
+    local port=$((port + 10)) folder=$folder/west
+    WAYMARK_BOOTSTRAP=127.0.0.1:$port "$@"
+}
 
 start_both() {
     has_kafka=true start
