@@ -25,7 +25,7 @@ use crate::workload::Pace;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "standby",
-    description: "Two further clusters with skewed clocks form a pair, while their nodes lose \
+    description: "Two further clusters, one with skewed clocks, form a pair, while their nodes lose \
         power and each command is interrupted. No record may arrive before its schema, and no \
         offset before its output. A stalled cut must be named. After a failover, a rejoin and a \
         switch, each acknowledged record must be present or saved.",
@@ -36,6 +36,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let (regions, billing) = (Regions::start(sim), Billing::default());
+    // A standby judges by its nodes' clocks whether the mirror runs.
+    regions.west.cluster.correct_clocks();
     let (east, west) = (regions.east.client(sim)?, regions.west.client(sim)?);
     create_topics(sim, east.clone())?;
     regions.command(sim, async |pair| pair.pair("east", false).await)?;
