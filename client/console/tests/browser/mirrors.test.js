@@ -2,6 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { checkAccessibility, open, rowsOf, sees } from './browser.js';
 import { Cluster, PROGRAM, eventually } from './cluster.js';
@@ -21,5 +24,24 @@ test('a mirror topic shows that it has caught up, and later why it has stopped',
   await eventually(async () => assert.deepEqual(await rowsOf(tab, 'Mirrored groups'), [['billing', 'Ready to move']]));
   await source.run('topic delete orders');
   await sees(tab, /the source no longer has this partition/);
+  await checkAccessibility(tab);
+});
+
+test('the page shows the role of a cluster in its pair', async () => {
+  await cluster.run('topic delete orders');
+  const folder = mkdtempSync(join(tmpdir(), 'pair-'));
+  after(() => rmSync(folder, { recursive: true }));
+  const tables = Object.entries({ east: cluster, west: source }).map(([name, each]) => {
+    writeFileSync(join(folder, name), `bootstrap.servers=127.0.0.1:${each.ports[0].client}`);
+    writeFileSync(join(folder, `${name}-kafka`), `bootstrap.servers=127.0.0.1:${each.ports[0].kafka}`);
+    return `[standby.${name}]\nprofile = "${name}"\nkafka_profile = "${name}-kafka"\n`;
+  });
+  const config = join(folder, 'pair.toml');
+  writeFileSync(config, tables.join(''));
+  await cluster.run(`standby pair --main east --config ${config}`);
+  await sees(await open(`${source.url()}#/mirrors`), /This is the standby in term 1, and its peer is .?east/);
+  await cluster.run(`standby fence east --config ${config}`);
+  const tab = await open(`${cluster.url()}#/mirrors`);
+  await sees(tab, /This cluster is fenced/);
   await checkAccessibility(tab);
 });
