@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 use waymark_node_base::mutants;
 use waymark_node_state::tiering::BucketClaim;
 use waymark_node_state::{Catalog, CatalogCommand, Feature, InactiveFeature};
@@ -23,6 +23,8 @@ const PROOF_INTERVALS: u32 = 3;
 /// The longest pause before the claim is established, and after a failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// A new tiered topic waits so long for the first claim, which takes two rounds.
+const FIRST_CLAIM_WITHIN: Duration = Duration::from_secs(5);
 /// An operator's claim leaves any other cluster's count so far behind.
 const FORCED_LEAD: u64 = 1000;
 const CHECKSUM: &str = "crc32c=";
@@ -84,8 +86,8 @@ pub(super) async fn run(core: &BrokerCore, store: &BundleStore, cluster: Cluster
     let interval = store.settings().claim_interval;
     loop {
         let began = Instant::now();
-        let counts =
-            core.is_active(Feature::TieredStorage) && core.serving(ShardId::CATALOG).is_ok();
+        let is_active = core.is_active(Feature::TieredStorage);
+        let counts = is_active && core.serving(ShardId::CATALOG).is_ok();
         let outcome = check(core, store, cluster, counts).await;
         let pause = match outcome {
             Ok(()) => interval,
@@ -95,7 +97,11 @@ pub(super) async fn run(core: &BrokerCore, store: &BundleStore, cluster: Cluster
         };
         note(core, outcome, began + interval * PROOF_INTERVALS);
         status::publish(core, store);
-        sleep(pause.min(interval)).await;
+        // A new cluster activates its features a moment after its start, and then claims at once.
+        let due = Instant::now() + pause.min(interval);
+        while Instant::now() < due && core.is_active(Feature::TieredStorage) == is_active {
+            sleep_until(if is_active { due } else { due.min(Instant::now() + FIRST_PAUSE) }).await;
+        }
     }
 }
 
@@ -211,7 +217,7 @@ impl BrokerCore {
     pub(crate) async fn check_may_tier(&self, deadline: Instant) -> Result<(), Failure> {
         let is_claimed = |catalog: &Catalog| (catalog.bucket_claim().confirmed > 0).then_some(());
         let patience =
-            if self.consensus.bundles().is_some() { RETRY_PAUSE } else { Duration::ZERO };
+            if self.consensus.bundles().is_some() { FIRST_CLAIM_WITHIN } else { Duration::ZERO };
         if self.catalog_shows(is_claimed, deadline.min(Instant::now() + patience)).await?.is_some()
         {
             return Ok(());
