@@ -17,6 +17,20 @@ use super::{Guard, Resource};
 use crate::admin::{DescribedMirror, GroupOffsets, MirrorAdmin, MirrorRequest};
 
 impl Guard {
+    /// Checks the rights for an import of a group's offsets, and returns what the audit needs.
+    pub(super) async fn check_offset_import(
+        &self,
+        import: &ImportOffsets,
+    ) -> Result<OffsetMoves, Failure> {
+        self.check(Read, Resource::group(&import.group))?;
+        for item in &import.items {
+            self.check_id(Read, item.at.topic).await?;
+        }
+        self.check_importer()?;
+        let offsets = import.items.iter().map(|item| (item.at, Some(item.offset)));
+        Ok(OffsetMoves::new(&import.group, offsets, import.takes_over))
+    }
+
     /// Words the records that an import deletes or skips.
     fn losses_by(&self, import: &Import) -> Vec<String> {
         let Import { at, expected_end: end, .. } = *import;
@@ -141,13 +155,7 @@ impl MirrorAdmin for Guard {
         import: ImportOffsets,
         deadline: Instant,
     ) -> Result<Vec<bool>, Failure> {
-        self.check(Read, Resource::group(&import.group))?;
-        for item in &import.items {
-            self.check_id(Read, item.at.topic).await?;
-        }
-        self.check_importer()?;
-        let offsets = import.items.iter().map(|item| (item.at, Some(item.offset)));
-        let moves = OffsetMoves::new(&import.group, offsets, import.takes_over);
+        let moves = self.check_offset_import(&import).await?;
         let importing = self.parts().admin.import_offsets(import, deadline);
         self.auditing_moves(moves, importing, |stored, position| {
             stored.get(position) == Some(&true)

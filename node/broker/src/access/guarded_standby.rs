@@ -14,7 +14,7 @@ use waymark_proto::ids::{NodeId, TopicPartition};
 use waymark_proto::printable::printable;
 use waymark_proto::tls::CertificateId;
 
-use super::Operation::{Alter, Describe, Read};
+use super::Operation::{Alter, Describe};
 use super::{Guard, Resource, USER, is_super_user};
 use crate::admin::NamedTopic;
 use crate::mirror::{advice_for_a_standby, of_mirror};
@@ -244,14 +244,7 @@ impl Guard {
         import: ImportOffsets,
         deadline: Instant,
     ) -> Result<Vec<bool>, Failure> {
-        self.check(Read, Resource::group(&import.group))?;
-        for item in &import.items {
-            self.check_id(Read, item.at.topic).await?;
-        }
-        self.check_importer()?;
-        let offsets = import.items.iter().map(|item| (item.at, Some(item.offset)));
-        let moves =
-            super::offset_moves::OffsetMoves::new(&import.group, offsets, import.takes_over);
+        let moves = self.check_offset_import(&import).await?;
         let standby = self.standby(None)?;
         let is_stored = |stored: &Vec<bool>, position: usize| stored.get(position) == Some(&true);
         self.auditing_moves(moves, standby.import_starts(import, deadline), is_stored).await
