@@ -67,7 +67,7 @@ interface Undecoded { partition: number; offset: number; message: string }
 interface SearchLine {
   record?: LogRecord; problem?: { partition: number; message: string }; error?: Failure; cursor?: number[][]; undecoded?: Maybe<Undecoded>;
   progress?: { read: number; total: number; bytes: number }; tail?: { read: number; skipped: number; silent_partitions: number };
-  unseen_fields?: string[];
+  unseen_fields?: string[]; misfits?: string[];
 }
 
 interface SubjectRules { level: string; own_level: boolean; mode: string }

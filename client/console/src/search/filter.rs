@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::Value;
-use waymark_client::cli::reading::{Condition, ShownRecord, UnseenFields};
+use waymark_client::cli::reading::{Condition, SearchNotes, ShownRecord};
 
 use crate::mask::Mask;
 use crate::response::{ApiError, ApiResult};
@@ -72,8 +72,8 @@ impl RecordFilter {
         self.0.is_empty()
     }
 
-    pub(super) fn unseen_fields(&self) -> UnseenFields {
-        UnseenFields::new(&self.0)
+    pub(super) fn search_notes(&self) -> SearchNotes {
+        SearchNotes::new(&self.0)
     }
 
     /// The record must be masked already, or the result would tell what is hidden.

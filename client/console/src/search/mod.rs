@@ -130,9 +130,9 @@ impl Search {
         {
             return Err(ApiError::not_found(format!("the topic has no partition {wanted}")));
         }
-        let (undecoded, unseen_fields) = (RefCell::default(), filter.unseen_fields().into());
+        let (undecoded, search_notes) = (RefCell::default(), filter.search_notes().into());
         let reader =
-            WindowReader { topic, viewer, filter, columns, is_backward, undecoded, unseen_fields };
+            WindowReader { topic, viewer, filter, columns, is_backward, undecoded, search_notes };
         Ok(Self {
             reader,
             request,
@@ -252,7 +252,8 @@ impl Search {
         let progress = json!({ "read": total - self.left(), "total": total, "bytes": self.bytes });
         let undecoded = self.reader.undecoded.take();
         let mut last = json!({ "progress": progress, "undecoded": undecoded, "cursor": cursor });
-        last["unseen_fields"] = self.reader.unseen_fields.borrow().names().into();
+        last["unseen_fields"] = self.reader.search_notes.borrow().unseen_fields().into();
+        last["misfits"] = self.reader.search_notes.borrow().misfits().collect();
         Ok(out.send(last).await)
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use waymark_client::cli::reading::{RecordField, ShownRecord, UnseenFields};
+use waymark_client::cli::reading::{RecordField, SearchNotes, ShownRecord};
 use waymark_client::{Admin, Error, ErrorCode, RecordsRead, TopicPartition};
 
 use super::filter::RecordFilter;
@@ -104,7 +104,7 @@ pub(super) struct WindowReader {
     pub(super) is_backward: bool,
     /// A record that the filter has refused without being able to decode it.
     pub(super) undecoded: RefCell<Option<Value>>,
-    pub(super) unseen_fields: RefCell<UnseenFields>,
+    pub(super) search_notes: RefCell<SearchNotes>,
 }
 
 impl WindowReader {
@@ -153,7 +153,7 @@ impl WindowReader {
             while let Some(record) = read.next_record()?.filter(|one| one.offset < window.end) {
                 pauses.pause_if_due().await;
                 let record = self.viewer.view(record).await;
-                self.unseen_fields.borrow_mut().see(&record);
+                self.search_notes.borrow_mut().see(&record);
                 if !self.filter.matches(&record) {
                     self.note_if_undecoded(&record);
                     continue;

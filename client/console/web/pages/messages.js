@@ -23,14 +23,17 @@ const NOTHING = {
   undecoded: /** @type {Maybe<Undecoded>} */ (null),
   /** The fields of conditions that no record has had. Null until a page has been read. */
   unseen: /** @type {Maybe<string[]>} */ (null),
+  /** A sentence for each condition whose value does not fit that of a record. */
+  misfits: /** @type {string[]} */ ([]),
   /** `left` is null until the server has said how much there is. */
   read: 0, left: /** @type {Maybe<number>} */ (null), skipped: 0, silent: 0, isRunning: false,
 };
 
 /** @param {typeof NOTHING} found @param {SearchLine} line @param {number} readBefore @returns {typeof NOTHING} */
-function withLine(found, { record, problem, progress, tail, cursor, error, undecoded, unseen_fields: unseen }, readBefore) {
+function withLine(found, { record, problem, progress, tail, cursor, error, undecoded, unseen_fields: unseen, misfits }, readBefore) {
   const next = { ...found, cursor: cursor ?? found.cursor, undecoded: found.undecoded ?? undecoded ?? null };
   if (unseen) next.unseen = unseen.filter((field) => found.unseen?.includes(field) ?? true);
+  if (misfits) next.misfits = [...new Set([...found.misfits, ...misfits])];
   if (record) next.records = [...found.records, record];
   if (problem) next.problems = { ...found.problems, [problem.partition]: problem.message };
   if (progress) Object.assign(next, { read: readBefore + progress.read, left: progress.total - progress.read });
@@ -110,12 +113,13 @@ const Exports = ({ topic }) => [['jsonl', 'JSON lines'], ['csv', 'CSV']].map(([f
   html`<a class="button quiet" download="${topic}.${format}" href=${exportLink(topic, format)} title="All matches, and not only those on this page">Export ${label}</a>`);
 
 /** @param {{ found: typeof NOTHING }} props */
-function Problems({ found: { error, problems, undecoded, unseen } }) {
+function Problems({ found: { error, problems, undecoded, unseen, misfits } }) {
   const all = Object.entries(problems);
   return html`<${ErrorBanner} error=${error} />
     ${all.slice(0, 5).map(([partition, why]) => html`<${Banner} tone="unknown"><b>Partition ${partition}:</b> ${prose(why)}<//>`)}
     ${all.length > 5 && html`<${Banner} tone="unknown">${count(all.length - 5)} more partitions could not be read.<//>`}
     ${unseen?.map((field) => html`<${Banner} tone="note">No record that was read has the field <code>${name(field)}</code>.<//>`)}
+    ${misfits.map((misfit) => html`<${Banner} tone="note"><b>Matches may be wrong:</b> ${misfit}.<//>`)}
     ${undecoded && html`<${Banner} tone="unknown" action=${html`<a class="button" href=${recordLink(undecoded)}>Open record</a>`}>
       <b>Matches may be missing.</b> In at least one record, ${prose(undecoded.message)}
     <//>`}`;

@@ -9,7 +9,7 @@ use super::super::exit::{Exit, Failure};
 use super::super::format::{Format, JsonRecord};
 use super::super::output::Output;
 use super::super::reading::{
-    Condition, RecordDecoder, ShownAs, ShownPart, ShownRecord, UnseenFields, hex,
+    Condition, RecordDecoder, SearchNotes, ShownAs, ShownPart, ShownRecord, hex,
 };
 use super::arguments::ConsumeArguments;
 use crate::admin::Admin;
@@ -31,7 +31,7 @@ pub(super) struct RecordPrinter {
     feeds_command: bool,
     undecoded: u64,
     has_noted_ambiguity: bool,
-    unseen_fields: UnseenFields,
+    search_notes: SearchNotes,
 }
 
 impl RecordPrinter {
@@ -55,7 +55,7 @@ impl RecordPrinter {
             feeds_command: arguments.exec.is_some(),
             undecoded: 0,
             has_noted_ambiguity: false,
-            unseen_fields: UnseenFields::new(&arguments.conditions),
+            search_notes: SearchNotes::new(&arguments.conditions),
         }
     }
 
@@ -81,7 +81,7 @@ impl RecordPrinter {
         }
         self.note_problem(&shown);
         self.note_ambiguity(&shown);
-        self.unseen_fields.see(&shown);
+        self.search_notes.see(&shown);
         if !self.conditions.iter().all(|condition| condition.holds(&shown)) {
             return self.pass_over(&shown).map(|()| false);
         }
@@ -134,10 +134,13 @@ impl RecordPrinter {
         }
     }
 
-    /// Names the fields that no record has had, and counts the records without a note of their own.
+    /// Names the doubtful conditions, and counts the records without a note of their own.
     pub(super) fn print_summary(&self) {
-        for name in self.unseen_fields.names() {
+        for name in self.search_notes.unseen_fields() {
             print_note!("note: no record that was read has the field {name:?}");
+        }
+        for misfit in self.search_notes.misfits() {
+            print_note!("note: {misfit}");
         }
         if self.undecoded > MOST_NOTES {
             print_note!("note: {} records in all were not decoded", self.undecoded);

@@ -26,6 +26,8 @@ pub struct Condition {
     /// The field as the user has named it.
     pub(super) name: String,
     pub(super) field: RecordField,
+    /// The whole condition, as the user has written it.
+    pub(super) text: String,
     test: FieldTest,
 }
 
@@ -44,17 +46,19 @@ struct Operand {
     number: Option<ExactNumber>,
     time: Option<TimeValue>,
     is_null: bool,
+    is_quoted: bool,
 }
 
 impl Operand {
     fn new(written: &str) -> Self {
         match serde_json::from_str(written) {
-            Ok(text) => Self { text, number: None, time: None, is_null: false },
+            Ok(text) => Self { text, number: None, time: None, is_null: false, is_quoted: true },
             Err(_) => Self {
                 text: written.to_owned(),
                 number: ExactNumber::parse(written.as_bytes()),
                 time: TimeValue::parse(written),
                 is_null: written == "null",
+                is_quoted: false,
             },
         }
     }
@@ -64,28 +68,53 @@ impl Operand {
         TimeValue::parse(&self.text).map_or(TimesAs::Numbers, |_| TimesAs::Text)
     }
 
-    fn order_of_time(&self, value: FieldValue<'_>) -> Option<Ordering> {
-        let own = self.time?;
-        TimeValue::parse(str::from_utf8(&value.text()?).ok()?)?.compare(own)
+    /// Returns whether this is a number that its writer may have meant for a year.
+    fn is_like_a_year(&self) -> bool {
+        matches!(self.text.as_bytes(), [b'1' | b'2', rest @ ..] if rest.len() == 3)
+            && self.number.is_some()
+    }
+
+    /// Returns whether a value is a number or a time, and this is nothing of its kind.
+    fn misfits(&self, value: FieldValue<'_>) -> bool {
+        let Some(text) = value.text().filter(|_| !self.is_quoted && !self.is_null) else {
+            return false;
+        };
+        if time_in(value).is_none() {
+            return is_number(value) && self.number.is_none();
+        }
+        // The beginning of a time, such as `2027-01`, compares rightly as text.
+        let is_alike =
+            |(own, its): (u8, &u8)| own == *its || own.is_ascii_digit() && its.is_ascii_digit();
+        let is_beginning = self.text.bytes().zip(&*text).all(is_alike);
+        self.order_of(value).is_none() || self.time.is_none() && !is_beginning
     }
 
     /// Returns how a value compares with this, if it does. A string may hold a number, as those of
     /// Protobuf's 64 bits do.
     fn order_of(&self, value: FieldValue<'_>) -> Option<Ordering> {
-        if let Some(order) = self.order_of_time(value) {
-            return Some(order);
+        if let Some(own) = self.time
+            && let Some(time) = time_in(value)
+        {
+            return time.compare(own);
         }
         match (value.text(), &self.number) {
             (Some(text), Some(number)) => Some(ExactNumber::parse(&text)?.compare(number)),
             // A time in milliseconds is neither before nor after a date.
-            (Some(text), None) => Some((*text).cmp(self.text.as_bytes())).filter(|order| {
-                order.is_eq() || !matches!(value, FieldValue::Json([b'-' | b'0'..=b'9', ..]))
-            }),
+            (Some(text), None) => Some((*text).cmp(self.text.as_bytes()))
+                .filter(|order| order.is_eq() || !is_number(value)),
             (None, _) => {
                 (self.is_null && !matches!(value, FieldValue::Hidden)).then_some(Ordering::Equal)
             }
         }
     }
+}
+
+fn time_in(value: FieldValue<'_>) -> Option<TimeValue> {
+    TimeValue::parse(str::from_utf8(&value.text()?).ok()?)
+}
+
+fn is_number(value: FieldValue<'_>) -> bool {
+    matches!(value, FieldValue::Json([b'-' | b'0'..=b'9', ..]))
 }
 
 /// Splits the name of a field off. It may stand in quotation marks.
@@ -159,7 +188,7 @@ impl FromStr for Condition {
             ("matches", false) => pattern(&operand.text, false)?,
             _ => return Err(FORM.to_owned()),
         };
-        Ok(Self { field: RecordField::new(&name), name, test })
+        Ok(Self { field: RecordField::new(&name), name, text: text.trim().to_owned(), test })
     }
 }
 
@@ -195,6 +224,16 @@ impl Condition {
                 self.holds_with(record, operand.times())
             }
         }
+    }
+
+    /// Returns whether it compares a number or a time of this record with something else.
+    pub(super) fn misfits(&self, record: &ShownRecord) -> bool {
+        let (FieldTest::Ordered(operand, _) | FieldTest::Differs(operand)) = &self.test else {
+            return false;
+        };
+        let times = if operand.is_like_a_year() { TimesAs::Text } else { operand.times() };
+        let values = self.field.values(record, times);
+        values.into_iter().any(|value| any_item(value, 0, &|item| operand.misfits(item)))
     }
 
     fn holds_with(&self, record: &ShownRecord, times: TimesAs) -> bool {
@@ -265,7 +304,24 @@ mod tests {
             &record,
             r#"placed > 2020-01-01; placed = 2027-01-01T01:30+01:00; placed < 2026-12-31T23:45-01:00;
                placed > "2027-01-01"; placed = 1798763400000; * contains 2027-01; * contains 17987"#,
-            "placed < 2020-01-01; placed != 2027-01-01 00:30; placed < 2027",
+            "placed < 2020-01-01; placed != 2027-01-01 00:30; placed < 2027; placed > 10:00",
+        );
+        let misfits = |text: &str| text.parse::<Condition>().unwrap().misfits(&record);
+        for near_miss in ["2020-1-1", "2020-01", "2020-02-30", "01/01/2020", "1h", "10:00", "2020"]
+        {
+            assert!(misfits(&format!("placed > {near_miss}")), "{near_miss}");
+        }
+        for fitting in ["> 2020-01-01", "> 1798763400000", "!= null", "exists", "contains 20"] {
+            assert!(!misfits(&format!("placed {fitting}")), "{fitting}");
+        }
+    }
+
+    #[test]
+    fn only_a_number_or_a_time_misfits_and_never_with_a_text_in_quotes() {
+        let misfits = |text: &str| text.parse::<Condition>().unwrap().misfits(&order());
+        assert!(["id > 2020-01-01", "day > 2026-1-1", "day < 2027"].into_iter().all(misfits));
+        assert!(
+            !["id > 2020", "day > 2026-11", "day > \"x\"", "city > 5"].into_iter().any(misfits)
         );
     }
 

@@ -4,7 +4,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `condition` | which records match |
-//! | `unseen_fields` | the fields of conditions that no record has |
+//! | `search_notes` | the conditions that are mostly slips |
 //! | `field` | naming a part of a record, and finding it |
 //! | `decimal` | comparing numbers exactly |
 //! | `encoder` | turning JSON into keys and values with a schema's id |
@@ -16,16 +16,16 @@ mod decimal;
 mod encoder;
 mod field;
 mod schema_cache;
+mod search_notes;
 mod shown;
-mod unseen_fields;
 
 pub use super::format::JsonRecord;
 pub use condition::Condition;
 pub use encoder::{EncoderError, PartNames, RecordEncoder, SchemaChoice};
 pub use field::RecordField;
 pub use schema_cache::{SchemaCache, SchemaOrigin};
+pub use search_notes::SearchNotes;
 pub use shown::{
     Conversion, MapEntryCounting, RecordDecoder, ShownAs, ShownPart, ShownRecord, hex,
 };
-pub use unseen_fields::UnseenFields;
 pub use waymark_schemas::Branches;
