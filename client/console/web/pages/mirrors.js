@@ -50,6 +50,12 @@ const GROUPS = [
   { label: 'State', cell: stateOf },
 ];
 
+/** No group of a pair moves by itself: all do at a switch. @type {typeof GROUPS} */
+const GROUPS_OF_A_PAIR = [
+  ...GROUPS.slice(0, 1),
+  { label: 'State', cell: (row) => (row.state === 'ready' ? state('healthy', 'Its offsets are copied') : stateOf(row)) },
+];
+
 /** @param {MirrorRow} row */
 const warnings = (row) => row.warnings.map((warning) => html`<${Banner} tone="warning"><b>${name(row.name)}:</b> ${prose(warning)}<//>`);
 
@@ -90,7 +96,7 @@ export default function MirrorsPage() {
         id=${(/** @type {MirrorRow} */ row) => row.name} />
     <//>
     ${all > 0 && html`<${Card} title=${groupsTitle}>
-      <${Table} label="Mirrored groups" columns=${GROUPS} rows=${groups} id=${(/** @type {MirrorGroup} */ row) => row.group} />
+      <${Table} label="Mirrored groups" columns=${polled.data?.pair ? GROUPS_OF_A_PAIR : GROUPS} rows=${groups} id=${(/** @type {MirrorGroup} */ row) => row.group} />
     <//>`}
     ${age != null && html`<p class="muted">The offsets wait for cuts, and are ${duration(age)} old.</p>`}
     ${rows.length > 0 && html`<p class="muted">${prose('This is what the mirror has last reported. `waymark mirror verify` asks the source.')}</p>`}`;

@@ -45,7 +45,7 @@ fn no_standby(seen: &Sightings<'_>) -> MirrorError {
             "Run `waymark standby switch` again, or lift the fence with --cancel"
         }
         _ if seen.iter().flatten().any(|own| own.role() != PairRole::Unspecified) => {
-            "Run `waymark standby unpair` and `waymark standby pair`, and restart the mirror"
+            "Run `waymark standby unpair` and `waymark standby pair`"
         }
         _ => "Run `waymark standby pair`",
     };
@@ -78,7 +78,13 @@ impl ClusterPair {
     /// If the pair has no standby, or that does not answer.
     pub async fn check(&self) -> Result<Drill> {
         let (standby, main) = self.see_standby().await.map_err(|seen| no_standby(&seen))?;
-        self.drill(&standby, &main, self.options.patience).await
+        let mut drill = self.drill(&standby, &main, self.options.patience).await?;
+        if let Ok(main) = main {
+            drill
+                .notes
+                .extend(main.cluster.distrust_at(standby.cluster, self.contact_time()).await);
+        }
+        Ok(drill)
     }
 
     pub(super) async fn drill(

@@ -9,21 +9,26 @@ use waymark_proto::v1::{PairRole, PairStep};
 use super::members::roles_text;
 use super::{ClusterPair, Sightings};
 
-/// The index of the standby, and the term.
-type Direction = Option<(usize, i64)>;
+/// Where the mirror copies to. A pair with another cluster may have the same term again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct CopyDirection {
+    standby_index: usize,
+    term: i64,
+    cluster_ids: [String; 2],
+}
 
 /// A cluster that does not answer changes nothing: the mirror waits for it by itself.
-fn direction(seen: &Sightings<'_>, before: Direction) -> Direction {
-    match seen {
-        [Ok(first), Ok(second)] if first.feeds(second) => Some((1, second.state.term)),
-        [Ok(first), Ok(second)] if second.feeds(first) => Some((0, first.state.term)),
-        [Ok(_), Ok(_)] => None,
-        _ => before.filter(|(index, term)| {
-            seen[*index]
+fn direction(seen: &Sightings<'_>, before: Option<CopyDirection>) -> Option<CopyDirection> {
+    let [Ok(first), Ok(second)] = seen else {
+        return before.filter(|CopyDirection { standby_index, term, .. }| {
+            seen[*standby_index]
                 .as_ref()
                 .map_or(true, |own| (own.role(), own.state.term) == (PairRole::Standby, *term))
-        }),
-    }
+        });
+    };
+    let standby_index = [second.feeds(first), first.feeds(second)].iter().position(|is| *is)?;
+    let cluster_ids = [first, second].map(|own| own.state.cluster_id.clone());
+    Some(CopyDirection { standby_index, term: first.state.term, cluster_ids })
 }
 
 impl ClusterPair {
@@ -32,23 +37,23 @@ impl ClusterPair {
         let (directions, mut watched) = watch::channel(None);
         let copying = async {
             loop {
-                let direction = *watched.borrow_and_update();
+                let term = watched.borrow_and_update().as_ref().map(|to: &CopyDirection| to.term);
                 tokio::select! {
                     biased;
                     _ = watched.changed() => {}
-                    () = Box::pin(self.copy_in(direction)) => {}
+                    () = Box::pin(self.copy_in(term)) => {}
                 }
             }
         };
         futures::join!(Box::pin(self.watch_roles(&directions)), copying);
     }
 
-    async fn watch_roles(&self, directions: &watch::Sender<Direction>) {
+    async fn watch_roles(&self, directions: &watch::Sender<Option<CopyDirection>>) {
         let mut logged = String::new();
         loop {
             let seen = self.see_each(self.contact_time()).await;
-            let now = direction(&seen, *directions.borrow());
-            directions.send_if_modified(|before| std::mem::replace(before, now) != now);
+            let now = direction(&seen, directions.borrow().clone());
+            directions.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
             let roles = roles_text(&seen);
             if roles != logged && now.is_some() {
                 tracing::info!(roles, "the mirror copies into the standby");
@@ -78,14 +83,12 @@ impl ClusterPair {
         }
     }
 
-    async fn copy_in(&self, direction: Direction) {
-        if direction.is_none() {
+    async fn copy_in(&self, term: Option<i64>) {
+        if term.is_none() {
             return pending().await;
         }
         match self.present_mirror().await {
-            Ok(mirror) if direction.is_some_and(|(_, term)| term == mirror.term()) => {
-                mirror.run().await
-            }
+            Ok(mirror) if term == Some(mirror.term()) => mirror.run().await,
             Ok(_) => sleep(self.options.intervals.roles).await,
             Err(error) => {
                 tracing::warn!(%error, "the mirror cannot begin, and tries again");

@@ -11,7 +11,7 @@ use wire::change_pair_request::Change;
 use super::members::SeenCluster;
 use super::queues::{QueueRepeats, queue_repeats};
 use super::refused;
-use crate::context::{Mirror, partition_of};
+use crate::context::{Mirror, name_of, partition_of};
 use crate::cuts::SourceEnds;
 use crate::drill::{Drill, missed_note};
 use crate::error::{MirrorError, Result};
@@ -64,6 +64,18 @@ fn offset_obstacle(compared: &ComparedGroup, topics: &TopicsByName<'_>) -> Optio
     })
 }
 
+/// Refuses a copy that only an operator can mend, so that no switch waits for it.
+fn check_copies_go_on(topics: &[wire::MirrorTopic]) -> Result<()> {
+    for topic in topics {
+        let mut partitions = topic.partitions.iter();
+        if let Some(own) = partitions.find(|own| own.problem.is_some() || own.needs_verify) {
+            let (name, number) = (name_of(topic), own.partition);
+            return Err(refused(format_args!("{name}/{number}: {}", own.warning)));
+        }
+    }
+    Ok(())
+}
+
 fn check_drill(drill: &Drill) -> Result<()> {
     let erasure = drill.pending_erasures.first();
     let erasure =
@@ -82,6 +94,7 @@ impl HandOver<'_> {
     /// Fails until a fence would last only a moment.
     pub(super) async fn check_before_fence(&self, main: &SeenCluster<'_>) -> Result<()> {
         self.check_left_topics(main).await?;
+        check_copies_go_on(&self.mirror.filled_topics().await?)?;
         let mut drill = self.last_report().await?;
         Box::pin(self.mirror.ask_source(&mut drill)).await?;
         drill.limit_lag(FRESH_INTERVALS * self.mirror.options.intervals.offsets);
@@ -173,9 +186,6 @@ impl HandOver<'_> {
                 .get(&*at.topic)
                 .ok_or_else(|| waits(format_args!("{at} is not copied yet")))?;
             let own = partition_of(topic, at.partition)?;
-            if own.problem.is_some() || own.needs_verify {
-                return Err(refused(format_args!("{at}: {}", own.warning)));
-            }
             if own.high_watermark != *end {
                 return Err(waits(format_args!(
                     "{at} is copied up to offset {} of {end}",
@@ -193,6 +203,7 @@ impl HandOver<'_> {
         let mirror = self.mirror;
         let topics = mirror.filled_topics().await?;
         let by_name = by_name(&topics);
+        check_copies_go_on(&topics)?;
         Box::pin(self.check_logs(&by_name)).await?;
         let mut survey = mirror.survey_groups(&topics).await;
         survey.failures.pop().map_or(Ok(()), Err)?;

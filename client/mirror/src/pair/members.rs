@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use tokio::sync::OnceCell;
+use parking_lot::Mutex;
+use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, sleep, timeout};
 use waymark_client::{Admin, Client, ClientConfig, ErrorCode};
+use waymark_proto::tls::{Side, TlsError};
 use waymark_proto::v1 as wire;
 use wire::PairRole;
 use wire::change_pair_request::Change;
@@ -22,7 +24,9 @@ pub struct PairedCluster {
     pub(super) name: String,
     config: ClientConfig,
     pub(super) kafka: SourceOptions,
-    client: OnceCell<Client>,
+    /// The client that has last got an answer. One that fails is dropped, since it would never
+    /// accept another cluster at its addresses.
+    client: Mutex<Option<Client>>,
 }
 
 /// A cluster that has answered.
@@ -39,7 +43,7 @@ impl PairedCluster {
     /// `config` is for its gRPC port, and `kafka` for its port for Kafka's clients.
     #[must_use]
     pub fn new(name: String, config: ClientConfig, kafka: SourceOptions) -> Self {
-        Self { name, config, kafka, client: OnceCell::new() }
+        Self { name, config, kafka, client: Mutex::default() }
     }
 
     /// Adds this cluster's name to an error.
@@ -47,13 +51,33 @@ impl PairedCluster {
         MirrorError::At { cluster: self.name.clone(), cause: Box::new(cause) }
     }
 
+    /// Says why TLS fails for a program with this cluster's profile at the other cluster. The
+    /// handshake sends no password.
+    pub(super) async fn distrust_at(&self, other: &Self, within: Duration) -> Option<String> {
+        let address = other.config.bootstrap.first()?;
+        // With TLS 1.3, a node refuses a certificate only after the client's handshake has ended.
+        let first_byte = async { self.config.dial.connect(address).await?.read_u8().await };
+        let error = timeout(within, first_byte).await.ok()?.err()?;
+        let error = TlsError::explain(error, Side::Client);
+        Some(format!(
+            "a program with the TLS settings of the profile for {} cannot use {}: {}",
+            self.name,
+            other.name,
+            TlsError::within(&error)?.message()
+        ))
+    }
+
     pub(super) async fn see(&self, within: Duration) -> Result<SeenCluster<'_>> {
         let seen = async {
-            let client =
-                self.client.get_or_try_init(|| Client::connect(self.config.clone())).await?;
+            let known = self.client.lock().take();
+            let client = match known {
+                Some(client) => client,
+                None => Client::connect(self.config.clone()).await?,
+            };
             let mut described = client.admin().standby_calls().describe().await?;
+            *self.client.lock() = Some(client.clone());
             let state = described.state.take().unwrap_or_default();
-            Ok(SeenCluster { cluster: self, client: client.clone(), state, described })
+            Ok(SeenCluster { cluster: self, client, state, described })
         };
         let seen = timeout(within, Box::pin(seen)).await.map_err(|_| MirrorError::Silent);
         seen.and_then(|seen| seen.map_err(MirrorError::Cluster)).map_err(|error| self.failed(error))

@@ -112,8 +112,11 @@ fn topic_row(topic: &MirrorTopic) -> Vec<String> {
     [[topic.name.clone(), topic.mirror.clone(), state.to_owned()], progress].concat()
 }
 
-fn group_row(group: &MirrorGroup) -> Vec<String> {
+/// No group of a pair moves by itself: all do at a switch.
+fn group_row(group: &MirrorGroup, is_paired: bool) -> Vec<String> {
     let state = match group.state {
+        MirrorGroupState::Ready if is_paired => "its offsets are copied".to_owned(),
+        MirrorGroupState::AtSource if is_paired => "reads at the main cluster".to_owned(),
         MirrorGroupState::Ready => "ready to move".to_owned(),
         MirrorGroupState::AtSource => "reads at the source: stop it there first".to_owned(),
         MirrorGroupState::Behind => {
@@ -154,7 +157,8 @@ fn text(status: &MirrorStatus) -> String {
     let groups = match status.groups.is_empty() {
         true => String::new(),
         false => {
-            HostCommand::table(&["group", "state"], status.groups.iter().map(group_row).collect())
+            let rows = status.groups.iter().map(|group| group_row(group, status.pair.is_some()));
+            HostCommand::table(&["group", "state"], rows.collect())
         }
     };
     let silent =

@@ -102,7 +102,9 @@ async fn a_switch_keeps_a_queues_unfinished_jobs_and_a_drill_freezes_no_offset()
     assert_eq!(west.run(&format!("consume {TOPIC} --share workers -e")).lines().count(), 61);
     assert_eq!(west.run(&format!("consume {TOPIC} --group billing -e")).lines().count(), 11);
     pair.await_check(|printed| printed.contains("0 records by 2 groups")).await;
-    assert!(east.run("mirror status").contains("This is the standby of west"));
+    let status = east.run("mirror status");
+    assert!(status.contains("This is the standby of west"), "{status}");
+    assert!(!status.contains("ready to move"), "{status}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -184,5 +186,31 @@ async fn a_rejoin_replaces_a_topic_that_has_lost_its_first_records_and_lists_cha
 
     west.run(&format!("topic delete {TOPIC}"));
     status_shows(east, "at the standby, and not at the main cluster").await;
+    // The switch does not wait for what only an operator can mend.
+    pair.assert_refused("switch --to east --wait 1h", "at the standby, and not at the main");
     east.run(&format!("topic delete {TOPIC}"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_mirror_follows_to_an_empty_cluster_at_the_addresses_of_a_lost_standby() {
+    let mut pair = OpenPair::start().await;
+    let path = pair.east.path("pair.toml".to_owned());
+    let file = fs::read_to_string(&path).unwrap();
+    fs::write(&path, format!("exclude_groups = ['local']\n{file}")).unwrap();
+    pair.run("pair --main east");
+    pair.east.run_with(&format!("produce {TOPIC}"), &numbers(10));
+    pair.east.run(&format!("consume {TOPIC} --group local -n 1"));
+    let _mirror = pair.start_mirror();
+    pair.await_check(|printed| printed.contains(r#"group "local": it is excluded"#)).await;
+
+    for node in pair.west.nodes() {
+        pair.west.kill(node);
+        pair.west.lose_disk(node);
+    }
+    pair.west.nodes().for_each(|node| pair.west.boot(node));
+    pair.west.ready().await;
+    pair.run("unpair --force east");
+    pair.run("pair --main east");
+    pair.await_check(|printed| printed.contains("not copied: 0 records")).await;
+    assert_eq!(pair.west.run(&format!("consume {TOPIC} -e")).lines().count(), 10);
 }

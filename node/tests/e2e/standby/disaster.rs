@@ -127,6 +127,10 @@ async fn every_program_goes_on_after_a_failover_and_no_acknowledged_record_is_go
     await_orders(&acks, 100).await;
     await_ready(&set_up).await;
     files.section("Check").run("standby check");
+    // Each development cluster has a CA of its own.
+    let checked = set_up.shell("waymark standby check --config pair.toml").output().unwrap();
+    let printed = String::from_utf8_lossy(&checked.stdout);
+    assert!(printed.contains("of the profile for east cannot use west"), "{printed}");
 
     // The disaster first cuts the mirror off.
     drop(mirror);
