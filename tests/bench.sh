@@ -2,7 +2,7 @@
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
 # Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
-# for compaction, security, moves, schemas, standby, apps, queues, which needs Go, mirror, which needs a JDK with Maven,
+# for compaction, security, moves, removal, schemas, standby, apps, queues, which needs Go, mirror, which needs a JDK with Maven,
 # tiering, which needs micromamba, curl and Python 3, and console, which needs Chromium and `npm ci` in client/console.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
@@ -62,7 +62,7 @@ TOML
 }
 
 stop() {
-    for node in 1 2 3 4 5 watch s3 delay; do kill "$(cat "$folder/$node.pid" 2> /dev/null)" 2> /dev/null || true; done
+    for node in 1 2 3 4 5 dev watch s3 delay; do kill "$(cat "$folder/$node.pid" 2> /dev/null)" 2> /dev/null || true; done
     wait
     rm -rf "$folder"
 }
@@ -218,6 +218,21 @@ moves() {
         say "MiB/s while a move copies:"
 }
 
+# One of six nodes is removed. Each of its replicas has about 40 MiB, and each move copies 4 MiB/s.
+removal() {
+    local began
+    mkdir -p "$folder"
+    "$waymark" dev --nodes 6 --base-port "$port" --data "$folder" > "$folder/dev.log" &
+    echo $! > "$folder/dev.pid"
+    until grep -q Ctrl-C "$folder/dev.log"; do kill -0 "$(cat "$folder/dev.pid")"; sleep 1; done
+    bench rate --partitions 18 --size 16384 --rate 1500 --secs 28 > /dev/null
+    "$waymark" cluster balance --rate 4MiB --wait 5m > /dev/null
+    "$waymark" cluster remove 6 --dry-run | grep 'to copy' | say "plan:"
+    began=$SECONDS
+    "$waymark" cluster remove 6 --wait > /dev/null
+    echo "$((SECONDS - began)) s" | say "the removal of one of six nodes:"
+}
+
 # Prints the processor time that the console's thread has used, in ms.
 console_time() {
     local thread; thread=$(dirname "$(grep -lx console "/proc/$(cat "$folder/1.pid")"/task/*/comm)")
@@ -269,7 +284,7 @@ queues() {
 . tests/bench-standby.sh
 . tests/bench-tiering.sh
 
-for part in ${ONLY:-load beside passes security moves mirror standby schemas queues apps tiering console}; do
+for part in ${ONLY:-load beside passes security moves removal mirror standby schemas queues apps tiering console}; do
     $part
     stop
 done

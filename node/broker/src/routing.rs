@@ -266,7 +266,7 @@ impl BrokerCore {
     /// Redirects a request for a shard without a local replica to the reported leader, or else to a
     /// voter, which knows more than this node.
     fn elsewhere(&self, shard: ShardId, code: FailureCode) -> Failure {
-        let location = self.shard_locations().remove(&shard).unwrap_or_default();
+        let location = self.shard_location(shard);
         match location.leader.or_else(|| location.available().find(|node| *node != self.node)) {
             Some(node) => self.led_by(node, code),
             None => no_leader("no leader is known"),

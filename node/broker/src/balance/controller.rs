@@ -7,12 +7,12 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use waymark_node_consensus::{SpaceLevel, spread_pool};
 use waymark_node_state::catalog::{Move, NodePhase};
-use waymark_node_state::command::{MoveReason, ShardEntry, TopologyChange};
+use waymark_node_state::command::{ShardEntry, TopologyChange};
 use waymark_node_state::{Catalog, CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
-use super::layout::occupied;
+use super::occupancy::{Occupancy, roles};
 use super::planner::{self, BalancePlan};
 use super::view::Observations;
 use crate::admin::{ClusterChange, ConfigOperation, NodeAdmin};
@@ -223,7 +223,7 @@ impl<'a> Controller<'a> {
     }
 }
 
-/// Returns the moves whose shard and nodes are free. A repair waits only for other repairs.
+/// Returns the moves whose shard and nodes are free.
 fn due_moves(
     plan: BalancePlan,
     catalog: &Catalog,
@@ -231,11 +231,10 @@ fn due_moves(
     is_calm: bool,
 ) -> Vec<TopologyChange> {
     let mut shards: BTreeSet<ShardId> = catalog.moves().map(|it| it.shard).collect();
-    let mut taken: Vec<((NodeId, bool), MoveReason)> = Vec::new();
+    let mut occupancy = Occupancy::default();
     for moving in catalog.moves() {
-        let nodes =
-            occupied(moving.reason, &moving.removing, &moving.targets().collect::<Vec<_>>());
-        taken.extend(nodes.into_iter().map(|it| (it, moving.reason)));
+        let targets = Vec::from_iter(moving.targets());
+        occupancy.add(roles(moving.reason, seen.leader_of(moving.shard), &targets), moving.reason);
     }
     let mut due = Vec::new();
     for next in plan.moves {
@@ -243,10 +242,9 @@ fn due_moves(
         if !shards.insert(next.shard) || is_stuck || (next.reason.is_optional() && !is_calm) {
             continue;
         }
-        let nodes = occupied(next.reason, &next.removing, &next.adding);
-        let yields = |other: MoveReason| next.reason == MoveReason::Repair && other != next.reason;
-        if !taken.iter().any(|(node, other)| nodes.contains(node) && !yields(*other)) {
-            taken.extend(nodes.into_iter().map(|it| (it, next.reason)));
+        let roles = roles(next.reason, seen.leader_of(next.shard), &next.adding);
+        if occupancy.has_room(&roles, next.reason) {
+            occupancy.add(roles, next.reason);
             due.push(TopologyChange::StartMove(next));
         }
     }

@@ -9,6 +9,7 @@ use waymark_node_state::catalog::{NodePhase, NodeRecord};
 use waymark_node_state::command::{MoveReason, PlannedMove, ShardEntry};
 use waymark_proto::ids::{NodeId, ShardId};
 
+use super::occupancy::{MoveRole, roles};
 use super::planner::{self, BalancePlan};
 use super::progress::status_of;
 use super::view::{LiveNode, Observations};
@@ -21,14 +22,6 @@ const STEPS_TIME: Duration = Duration::from_millis(1_500);
 
 fn count(items: impl Iterator) -> u32 {
     u32::try_from(items.count()).unwrap_or(u32::MAX)
-}
-
-/// Returns the nodes that a move occupies, each with whether it is a target. A node is the source
-/// of one move at a time and the target of one. A dead source, or a move without data, is none.
-pub(super) fn occupied(reason: MoveReason, from: &[NodeId], to: &[NodeId]) -> Vec<(NodeId, bool)> {
-    let sources = from.iter().filter(|_| reason != MoveReason::Repair).map(|node| (*node, false));
-    let all = sources.chain(to.iter().map(|node| (*node, true)));
-    all.filter(|_| reason != MoveReason::Catalog && !to.is_empty()).collect()
 }
 
 /// Says which replicas that must move cannot, and what to do.
@@ -137,13 +130,14 @@ impl BrokerCore {
 
     /// Sets when each move ends, if it begins as soon as its shard and its nodes are free.
     fn estimate(&self, moves: &mut [MoveStatus], seen: &Observations, rate: u64) {
-        let (mut nodes_free_at, mut shards_free_at) = (BTreeMap::new(), BTreeMap::new());
+        // The ends of the moves in each role, in ascending order.
+        let mut ends: BTreeMap<MoveRole, Vec<Duration>> = BTreeMap::new();
+        let mut shards_free_at = BTreeMap::new();
         for status in moves {
-            let nodes = occupied(status.reason, &status.from, &status.to);
-            let before = nodes
-                .iter()
-                .filter_map(|it| nodes_free_at.get(it))
-                .chain(shards_free_at.get(&status.shard));
+            let roles = roles(status.reason, seen.leader_of(status.shard), &status.to);
+            let free_at =
+                |role: &MoveRole| ends.get(role)?.iter().rev().nth(role.limit(status.reason) - 1);
+            let before = roles.iter().filter_map(free_at).chain(shards_free_at.get(&status.shard));
             let begins: Duration =
                 before.max().copied().filter(|_| status.id.is_none()).unwrap_or_default();
             let allowed = match status.reason {
@@ -157,7 +151,10 @@ impl BrokerCore {
             let copying_ms =
                 (status.bytes - status.copied_bytes).saturating_mul(1_000) / speed.max(1);
             status.time_left = begins + STEPS_TIME + Duration::from_millis(copying_ms);
-            nodes_free_at.extend(nodes.into_iter().map(|it| (it, status.time_left)));
+            for role in roles {
+                let ends = ends.entry(role).or_default();
+                ends.insert(ends.partition_point(|end| *end < status.time_left), status.time_left);
+            }
             shards_free_at.insert(status.shard, status.time_left);
         }
     }

@@ -22,7 +22,7 @@ pub(super) async fn declare_lost(
 ) -> Result<ClusterLayout, Failure> {
     let core = &broker.core;
     let (catalog, seen) = core.survey().await?;
-    let is_empty = core.without_disk(&core.recent_reports()).contains(&node);
+    let is_empty = core.is_without_disk(node);
     let has_its_disk = seen.live.contains_key(&node) && !is_empty;
     // A repeated call may find the node on its new disk already, and must leave that one alone.
     let disk = catalog.disk_of(node);

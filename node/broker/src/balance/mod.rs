@@ -8,6 +8,7 @@
 //! | `lost_disks` | the cost of a lost disk, and its declaration |
 //! | `layout`, `progress` | what operators see of nodes and moves |
 //! | `planner`, `catalog_voters`, `even_out` | the plan, as a pure function of a view |
+//! | `occupancy` | which moves may run together |
 //! | `view` | the catalog and the nodes' reports, as a plan needs them |
 
 mod catalog_voters;
@@ -16,6 +17,7 @@ pub(crate) mod controller;
 mod even_out;
 mod layout;
 mod lost_disks;
+mod occupancy;
 mod planner;
 mod progress;
 #[cfg(test)]

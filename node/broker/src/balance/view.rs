@@ -104,6 +104,10 @@ impl Observations {
         self.live.get(&node)?.usage.get(&shard).copied()
     }
 
+    pub(super) fn leader_of(&self, shard: ShardId) -> Option<NodeId> {
+        self.locations.get(&shard)?.leader
+    }
+
     /// Returns the usage of a shard's leader, or else of its largest replica.
     pub(super) fn of_shard(&self, shard: ShardId) -> ReplicaUsage {
         let Some(location) = self.locations.get(&shard) else { return ReplicaUsage::default() };

@@ -1,11 +1,11 @@
 //! Reports the replicas and leaders of partitions. Each shard is looked up once for all its
 //! partitions, so a topic of a thousand partitions costs a dozen lookups.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
-use waymark_node_consensus::{LedShard, NodeReport};
+use waymark_node_consensus::LedShard;
 use waymark_node_state::{Feature, majority};
 use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 
@@ -180,44 +180,49 @@ impl BrokerCore {
 
     /// Returns the location of every shard, including the catalog shard.
     pub(crate) fn shard_locations(&self) -> BTreeMap<ShardId, ShardLocation> {
+        self.locate(|_| true)
+    }
+
+    /// Returns the location of one shard, at a fraction of the cost of all.
+    pub(crate) fn shard_location(&self, shard: ShardId) -> ShardLocation {
+        self.locate(|other| other == shard).remove(&shard).unwrap_or_default()
+    }
+
+    pub(super) fn locate(
+        &self,
+        is_wanted: impl Fn(ShardId) -> bool,
+    ) -> BTreeMap<ShardId, ShardLocation> {
         let listed = self.catalog(|catalog| {
-            let shards = catalog
-                .shards()
-                .map(|entry| entry.shard)
-                .chain(catalog.cluster().map(|_| ShardId::CATALOG));
-            let voters: BTreeMap<_, _> =
-                shards.map(|shard| (shard, catalog.voters_of(shard))).collect();
-            let moves =
-                catalog.moves().map(|it| (it.shard, (it.targets().collect(), it.removing.clone())));
-            (voters, moves.collect::<BTreeMap<_, _>>())
-        });
-        let (mut voters, mut moves) = listed.unwrap_or_default();
-        voters.entry(ShardId::CATALOG).or_insert_with(|| self.consensus.members().collect());
-        let reported = self.recent_reports();
-        let lost = self.lost_replicas(&voters, &reported);
-        let mut led: BTreeMap<NodeId, Vec<LedShard>> =
-            reported.into_iter().map(|(node, report)| (node, report.led)).collect();
-        led.insert(self.node, self.consensus.led());
-        let known =
-            |shard| self.consensus.shard(shard).and_then(|replica| replica.leadership().leader);
-        voters
-            .into_iter()
-            .map(|(shard, voters)| {
-                let offline = voters.iter().copied().filter(|node| !self.is_alive(*node)).collect();
-                let lost = voters.iter().copied().filter(|node| lost.contains(&(shard, *node)));
-                let lost = lost.collect();
-                let (adding, removing) = moves.remove(&shard).unwrap_or_default();
-                let unled = ShardLocation {
-                    voters,
-                    offline,
-                    lost,
-                    adding,
-                    removing,
+            let shards = catalog.shards().map(|entry| entry.shard);
+            let shards = shards.chain(catalog.cluster().map(|_| ShardId::CATALOG));
+            let listed = shards.filter(|shard| is_wanted(*shard)).map(|shard| {
+                let moving = catalog.move_of(shard);
+                let location = ShardLocation {
+                    voters: catalog.voters_of(shard),
+                    adding: moving.iter().flat_map(|moving| moving.targets()).collect(),
+                    removing: moving.map(|moving| moving.removing.clone()).unwrap_or_default(),
                     ..ShardLocation::default()
                 };
-                (shard, with_leader(shard, unled, known(shard), &led))
-            })
-            .collect()
+                (shard, location)
+            });
+            listed.collect()
+        });
+        let mut locations: BTreeMap<ShardId, ShardLocation> = listed.unwrap_or_default();
+        if is_wanted(ShardId::CATALOG) {
+            locations.entry(ShardId::CATALOG).or_insert_with(|| ShardLocation {
+                voters: self.consensus.members().collect(),
+                ..ShardLocation::default()
+            });
+        }
+        let claims = self.shard_claims(&is_wanted);
+        let complete = |(shard, mut unled): (ShardId, ShardLocation)| {
+            let voters = unled.voters.iter().copied();
+            unled.offline = voters.clone().filter(|node| !self.is_alive(*node)).collect();
+            unled.lost = voters.filter(|node| claims.is_lost(shard, *node)).collect();
+            let known = self.consensus.shard(shard).and_then(|replica| replica.leadership().leader);
+            (shard, with_leader(unled, known, claims.leader(shard)))
+        };
+        locations.into_iter().map(complete).collect()
     }
 
     /// Returns whether a shard has no majority, and nothing that would need one.
@@ -237,48 +242,17 @@ impl BrokerCore {
         let all = others.chain([(self.node, self.consensus.disk_hang())]);
         all.filter_map(|(node, hang)| Some((node, hang?))).collect()
     }
-
-    /// Returns the replicas that never run again, according to the catalog, this node and its
-    /// peers.
-    fn lost_replicas(
-        &self,
-        voters: &BTreeMap<ShardId, Vec<NodeId>>,
-        reported: &BTreeMap<NodeId, NodeReport>,
-    ) -> BTreeSet<(ShardId, NodeId)> {
-        let swapped =
-            self.catalog(|catalog| catalog.swaps().map(|(shard, node, _)| (shard, node)).collect());
-        let mut lost: BTreeSet<(ShardId, NodeId)> = swapped.unwrap_or_default();
-        lost.extend(self.consensus.barred_shards().into_iter().map(|shard| (shard, self.node)));
-        for (node, report) in reported {
-            let doubtful = report.issues.iter().filter(|issue| issue.never_runs);
-            lost.extend(doubtful.map(|issue| (issue.shard, *node)));
-        }
-        for node in self.without_disk(reported) {
-            lost.extend(voters.keys().map(|shard| (*shard, node)));
-        }
-        lost
-    }
-
-    /// Returns the nodes that wait for the catalog to admit their empty disks.
-    pub(crate) fn without_disk(&self, reported: &BTreeMap<NodeId, NodeReport>) -> Vec<NodeId> {
-        let others = reported.iter().filter(|(_, report)| report.lost_disk).map(|(node, _)| *node);
-        others.chain(self.consensus.has_lost_disk().then_some(self.node)).collect()
-    }
 }
 
-/// Completes a shard's location from the leader known to the local replica and the leaderships that
-/// nodes recently reported.
+/// Completes a shard's location from the leader known to the local replica and the leadership that
+/// a node recently reported.
 fn with_leader(
-    shard: ShardId,
     unled: ShardLocation,
     known: Option<NodeId>,
-    led: &BTreeMap<NodeId, Vec<LedShard>>,
+    claim: Option<&(NodeId, LedShard)>,
 ) -> ShardLocation {
-    let claims = led.iter().flat_map(|(node, all)| all.iter().map(move |claim| (node, claim)));
-    // A deposed leader may still claim the shard, so the highest term wins.
-    let claim = claims.filter(|(_, led)| led.shard == shard).max_by_key(|(_, led)| led.term);
     let leader = known.or_else(|| claim.map(|(node, _)| *node));
-    let reported = claim.filter(|(node, _)| Some(**node) == leader).map(|(_, led)| led);
+    let reported = claim.filter(|(node, _)| Some(*node) == leader).map(|(_, led)| led);
     let keeps_up = |node: &NodeId| reported.is_none_or(|led| led.in_sync.contains(node));
     // The leader reports only voters, and knows of a new one before the catalog does.
     let promoted = unled.adding.iter().copied().filter(|_| reported.is_some());
@@ -296,6 +270,7 @@ fn with_leader(
 
 #[cfg(test)]
 mod tests {
+    use super::super::shard_claims::ShardClaims;
     use super::*;
 
     const SHARD: ShardId = ShardId(4);
@@ -322,14 +297,18 @@ mod tests {
         led: &BTreeMap<NodeId, Vec<LedShard>>,
     ) -> ShardLocation {
         let unled = ShardLocation { voters, offline, ..ShardLocation::default() };
-        with_leader(shard, unled, known, led)
+        let mut claims = ShardClaims::default();
+        for (node, all) in led {
+            all.iter().for_each(|claim| claims.add_leader(*node, claim));
+        }
+        with_leader(unled, known, claims.leader(shard))
     }
 
     #[test]
     fn lost_replicas_are_not_in_sync_and_their_last_leader_takes_no_writes() {
         let (voters, lost) = (nodes(&[1, 2, 3]), nodes(&[2, 3]));
         let unled = ShardLocation { voters, lost, ..ShardLocation::default() };
-        let location = with_leader(SHARD, unled, Some(NodeId(2)), &BTreeMap::new());
+        let location = with_leader(unled, Some(NodeId(2)), None);
         assert_eq!(location.in_sync, nodes(&[1]));
         assert!(location.is_offline());
     }

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `peer_reports` | peer polling and liveness |
 //! | `leaders` | leaders, voters and in-sync replicas, by partition |
+//! | `shard_claims` | what the reports say of leaders and of lost replicas |
 //! | `remote_epochs` | the leader epochs of partitions without a voter here |
 //! | `nodes` | nodes and their load, coordinators |
 //! | `positions` | the age of unread records and the time until their removal |
@@ -38,6 +39,7 @@ pub(super) mod peer_reports;
 mod positions;
 mod quorum;
 mod remote_epochs;
+mod shard_claims;
 mod shard_contents;
 mod shared_addresses;
 mod transfer;

@@ -51,7 +51,7 @@ impl BrokerCore {
         {
             return Err(unfollowed());
         }
-        let leader = self.shard_locations().remove(&shard).and_then(|location| location.leader);
+        let leader = self.shard_location(shard).leader;
         let loading = || {
             let mut failure =
                 failure(FailureCode::CoordinatorLoading, "the coordinator is being elected");

@@ -1,23 +1,25 @@
 //! Polls peers for their status and leaderships, to detect liveness and metadata changes. A peer is
 //! alive if it was in contact recently by this node's own timer; the peer's clock plays no part.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep_until};
+use waymark_node_base::mutants;
 use waymark_node_consensus::{NodeReport, Note, PartitionStatus, PeerError, StatusRequest};
-use waymark_node_state::majority;
+use waymark_node_state::{Catalog, majority};
 use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 use waymark_proto::tcp::is_dns_failure;
 
+use super::ShardLocation;
 use crate::BrokerCore;
 
-/// The polling interval while all leaders are known.
+/// The interval at which all peers are polled.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// The polling interval while a leader is unknown. Only polling reveals the leader of a shard
-/// without a local replica.
+/// The interval at which the voters of a shard are polled while they elect a leader. Only polling
+/// reveals the leader of a shard without a local replica.
 const ASK_SOON: Duration = Duration::from_millis(100);
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 /// A node that is silent for longer is considered dead. Both poll responses and heartbeats count as
@@ -65,8 +67,24 @@ pub(crate) async fn ask_peers(core: &Arc<BrokerCore>) {
         reports.retain(|_, report| report.unreached.contains(&core.node));
         core.consensus.set_unable_to_call(reports.into_keys().collect());
         core.log_clock_skew();
-        let pause = if core.knows_all_leaders() { ASK_AGAIN } else { ASK_SOON };
-        sleep_until(began + pause).await;
+        watch_elections(core, began).await;
+        sleep_until(began + ASK_AGAIN).await;
+    }
+}
+
+/// Polls the nodes that elect a leader, until they have one or the next poll of all is due.
+async fn watch_elections(core: &BrokerCore, began: Instant) {
+    let mut due = began + ASK_SOON;
+    while due < began + ASK_AGAIN {
+        let voters = core.electing_voters();
+        if voters.is_empty() {
+            return;
+        }
+        sleep_until(due).await;
+        due = Instant::now() + ASK_SOON;
+        let deadline = Instant::now() + ANSWER_TIME;
+        core.ask_some_peers(&voters, &StatusRequest::default(), deadline).await;
+        core.learn_epochs(Instant::now() + ANSWER_TIME).await;
     }
 }
 
@@ -88,7 +106,7 @@ fn note_unresolved(core: &BrokerCore, errors: &BTreeMap<NodeId, PeerError>, logg
 /// Republishes the metadata version whenever the metadata may have changed. Never returns.
 pub(crate) async fn publish_metadata_version(core: &Arc<BrokerCore>) {
     loop {
-        let version = core.catalog(waymark_node_state::Catalog::metadata_version).unwrap_or(0);
+        let version = core.catalog(Catalog::metadata_version).unwrap_or(0);
         core.notifier.note_metadata(version);
         core.notifier.metadata_due().await;
     }
@@ -121,8 +139,14 @@ impl BrokerCore {
             .filter(move |node| *node != self.node && !is_removed)
     }
 
-    async fn ask_all_peers(&self, question: &StatusRequest, deadline: Instant) -> Vec<NodeReport> {
-        let asked = self.peer_ids().map(|node| self.ask_peer(node, question, deadline));
+    async fn ask_some_peers(
+        &self,
+        nodes: &BTreeSet<NodeId>,
+        question: &StatusRequest,
+        deadline: Instant,
+    ) -> Vec<NodeReport> {
+        let peers = self.peer_ids().filter(|node| nodes.contains(node));
+        let asked = peers.map(|node| self.ask_peer(node, question, deadline));
         join_all(asked).await.into_iter().flatten().collect()
     }
 
@@ -164,7 +188,8 @@ impl BrokerCore {
         let question = StatusRequest { topics: topics.to_vec(), ..StatusRequest::default() };
         let deadline = deadline.min(Instant::now() + ANSWER_TIME);
         let own = self.consensus.node_report(self.node, &question, deadline);
-        let (own, others) = futures::join!(own, self.ask_all_peers(&question, deadline));
+        let nodes = self.possible_leaders(topics).unwrap_or_else(|| self.peer_ids().collect());
+        let (own, others) = futures::join!(own, self.ask_some_peers(&nodes, &question, deadline));
         let mut statuses = BTreeMap::new();
         for status in own.into_iter().chain(others).flat_map(|survey| survey.statuses) {
             let known = statuses.entry(status.at).or_insert(status);
@@ -176,13 +201,39 @@ impl BrokerCore {
         statuses
     }
 
+    /// Returns the nodes that may lead a partition of these topics, if the local catalog has them
+    /// all. Every voter counts, because an election may have ended since the last poll.
+    fn possible_leaders(&self, topics: &[TopicId]) -> Option<BTreeSet<NodeId>> {
+        let shards_of = |catalog: &Catalog| {
+            let mut shards = BTreeSet::new();
+            for topic in topics {
+                shards.extend(catalog.topic(*topic)?.partition_shards.iter().copied());
+            }
+            Some(shards)
+        };
+        let shards = self.catalog(shards_of).ok()??;
+        let locations = self.locate(|shard| shards.contains(&shard)).into_values();
+        let nodes = locations.flat_map(|location| {
+            location.voters.into_iter().chain(location.adding).chain(location.leader)
+        });
+        Some(nodes.collect())
+    }
+
     /// Returns the recent reports of the cluster's other nodes. A listed node that does not belong
     /// to it may have been asked before that was known.
     pub(crate) fn recent_reports(&self) -> BTreeMap<NodeId, NodeReport> {
+        let mut reports = BTreeMap::new();
+        self.visit_recent_reports(|node, report| drop(reports.insert(node, report.clone())));
+        reports
+    }
+
+    /// Like [`Self::recent_reports`], without a copy. The reports are locked meanwhile.
+    pub(super) fn visit_recent_reports(&self, mut visit: impl FnMut(NodeId, &NodeReport)) {
         let reported = self.reported.lock();
         let of_peers = self.peer_ids().filter_map(|node| Some((node, reported.get(&node)?)));
-        let lately = of_peers.filter(|(_, last)| last.at.elapsed() <= SILENCE);
-        lately.map(|(node, last)| (node, last.report.clone())).collect()
+        for (node, last) in of_peers.filter(|(_, last)| last.at.elapsed() <= SILENCE) {
+            visit(node, &last.report);
+        }
     }
 
     pub(crate) fn is_alive(&self, node: NodeId) -> bool {
@@ -203,10 +254,23 @@ impl BrokerCore {
         last.map(|at| at.elapsed())
     }
 
-    fn knows_all_leaders(&self) -> bool {
-        let locations = self.shard_locations();
-        locations.contains_key(&ShardId::CATALOG)
-            && locations.values().all(|location| location.leader.is_some())
+    /// Returns the voters of the shards in use that lack a leader, and can elect one. Those of the
+    /// catalog count even if they are silent, as all nodes are at a start.
+    fn electing_voters(&self) -> BTreeSet<NodeId> {
+        let mut unled = self.shard_locations();
+        unled.retain(|_, location| location.leader.is_none());
+        if !unled.is_empty() && mutants::planted!("dead-node-hurries-all-polls") {
+            return self.peer_ids().collect();
+        }
+        let mut voters =
+            BTreeSet::from_iter(unled.remove(&ShardId::CATALOG).unwrap_or_default().voters);
+        unled.retain(|_, location| !location.lacks_majority());
+        if !unled.is_empty() {
+            let in_use = self.catalog(Catalog::shards_in_use).unwrap_or_default();
+            unled.retain(|shard, _| in_use.contains(shard));
+            voters.extend(unled.values().flat_map(ShardLocation::available));
+        }
+        voters
     }
 }
 

@@ -18,7 +18,7 @@ impl BrokerCore {
         self.catalog_barrier(deadline).await?;
         let nodes = self.consensus.directory().nodes();
         let replicas = join_all(nodes.into_iter().map(|node| self.catalog_replica(node))).await;
-        let location = self.shard_locations().remove(&ShardId::CATALOG).unwrap_or_default();
+        let location = self.shard_location(ShardId::CATALOG);
         let no_leader = || failure(FailureCode::NoLeader, "the catalog has no leader: try again");
         let leader = location.leader.ok_or_else(no_leader)?;
         let (voters, observers) =

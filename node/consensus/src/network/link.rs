@@ -27,7 +27,7 @@ use waymark_proto::transport::{Dial, MAX_MESSAGE};
 use super::error::{HeartbeatError, OTHER_NODE};
 use super::mux::{self, Mux};
 use super::redial::{MISDIRECTED_HEADER, RedialingChannel};
-use super::{HeartbeatInfo, NetworkOptions, PeerError, PeerHandler, PullStats};
+use super::{HeartbeatInfo, NetworkOptions, PeerCallStats, PeerError, PeerHandler, PullStats};
 use crate::raft::directory::Directory;
 
 /// Calls with more bytes than this go over the bulk connection: heartbeats must not queue behind
@@ -55,6 +55,7 @@ pub(super) struct Shared {
     pub(super) claimed_by: Mutex<Option<(ClusterId, Instant)>>,
     /// Updated by both the pulling and the serving side.
     pub(super) pulls: PullStats,
+    pub(super) calls: PeerCallStats,
     /// Bytes that each pulling replica has yet to fetch.
     pub(super) lacking: Mutex<BTreeMap<ShardId, u64>>,
     /// Set once, when the node's cluster is known.
@@ -80,6 +81,7 @@ impl Shared {
             contacts,
             claimed_by: Mutex::default(),
             pulls,
+            calls: PeerCallStats::default(),
             lacking,
             cluster,
             known,
@@ -271,6 +273,7 @@ impl Link {
 
     /// Builds a request without a deadline, for a stream that lives as long as it makes progress.
     pub(super) fn streaming<M>(&self, message: M) -> Request<M> {
+        self.shared.calls.all.one();
         let mut request = Request::new(message);
         self.shared.write_headers(self.node, request.metadata_mut());
         request

@@ -144,6 +144,15 @@ pub struct PullStats {
     pub given: Counter,
 }
 
+/// The calls that this node has made to its peers since it started, answered or not.
+#[derive(Debug, Default)]
+pub struct PeerCallStats {
+    /// All calls. A stream is one, and so are the heartbeats that travel together.
+    pub all: Counter,
+    /// Those that ask for a node's report.
+    pub polls: Counter,
+}
+
 /// The replicas behind the peer service.
 #[async_trait]
 pub trait PeerHandler: Send + Sync + 'static {
@@ -312,6 +321,12 @@ impl Network {
     #[must_use]
     pub fn pull_stats(&self) -> &PullStats {
         &self.links.shared.pulls
+    }
+
+    /// Returns the counters of calls.
+    #[must_use]
+    pub fn call_stats(&self) -> &PeerCallStats {
+        &self.links.shared.calls
     }
 
     /// Returns the shards that this node is pulling, each with its remaining bytes.

@@ -32,6 +32,7 @@ impl Network {
     ) -> Result<NodeReport, PeerError> {
         let left = deadline.saturating_duration_since(Instant::now());
         let link = self.links.get(node)?;
+        self.links.shared.calls.polls.one();
         let mut answer = link
             .call(left, request_to(question, left), |mut client, request| async move {
                 client.survey(request).await

@@ -6,7 +6,7 @@ use openraft::async_runtime::WatchReceiver;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use super::report_builder;
-use crate::network::{CatchUpProgress, PullStats, ReplicaUsage};
+use crate::network::{CatchUpProgress, PeerCallStats, PullStats, ReplicaUsage};
 use crate::node::context::Consensus;
 use crate::replica::shard::Shard;
 
@@ -65,6 +65,12 @@ impl Consensus {
     #[must_use]
     pub fn pull_stats(&self) -> &PullStats {
         self.context.network.pull_stats()
+    }
+
+    /// Returns how often this node has called its peers since it started.
+    #[must_use]
+    pub fn peer_call_stats(&self) -> &PeerCallStats {
+        self.context.network.call_stats()
     }
 
     /// Returns the bytes waiting to be written to this node's disks.

@@ -70,9 +70,9 @@ pub(crate) struct DevArguments {
     /// 0, all listeners get free ports [default: 7001].
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
-    /// Number of nodes. If the data has another number, nodes join or the last ones leave
+    /// Number of nodes, at most 32. If the data has another number, nodes join or the last leave
     /// [default: as before, or 3].
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=9))]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=32))]
     nodes: Option<u16>,
     /// Require TLS and enforce ACLs, with certificates in FOLDER/certs. A cluster stays secured.
     #[arg(long)]

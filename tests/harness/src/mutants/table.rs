@@ -164,6 +164,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("drain-forgotten", "G7", Profile::Shrink, Says("has ended a drain"), 1),
     mutant("two-voters", "G7", Profile::Grow, Says("a new node does not join"), 1),
     mutant("racks-ignored", "G7", Profile::RackLost, Says("two replicas in one rack"), 1),
+    mutant("dead-node-hurries-all-polls", "G8", Profile::Idle10Nodes, Says("raises the calls"), 1),
     mutant("learner-reports-epoch", "G7", Profile::Balance, Says("epoch has gone back"), 1),
     mutant("checkpoint-above-applied", "G7", Profile::Swarm, BreaksOrPanics("R8"), 1),
     mutant("torn-is-damage", "G7", Profile::PowerLossAll, Says("this node cannot serve yet"), 36),
