@@ -1,8 +1,11 @@
-//! Writes an example of a record. It heeds types, examples and lower bounds, but no pattern.
+//! Writes an example of a record. It heeds types, examples, lengths and lower bounds, but no
+//! pattern and no other subject.
 
 use serde_json::{Map, Value};
 
 use crate::model::{EXAMPLE_DEPTH, EXAMPLE_VALUES, MAX_DEPTH};
+
+const LONGEST_TEXT: usize = 200;
 
 pub(super) fn example(schema: &str) -> Option<String> {
     let root = &serde_json::from_str(schema).ok()?;
@@ -26,6 +29,21 @@ fn text_in(format: Option<&str>) -> &'static str {
     }
 }
 
+fn text(schema: &Value) -> String {
+    let plain = text_in(schema["format"].as_str());
+    let bound = |key: &str| usize::try_from(schema[key].as_u64()?).ok();
+    let longest = bound("maxLength").unwrap_or(LONGEST_TEXT).min(LONGEST_TEXT);
+    let length = plain.len().max(bound("minLength").unwrap_or(0)).min(longest);
+    plain.chars().cycle().take(length).collect()
+}
+
+fn number(schema: &Value) -> Value {
+    let bound = &schema["exclusiveMinimum"];
+    let above = bound.as_i64().map(|bound| Value::from(bound.saturating_add(1)));
+    let above = above.or_else(|| Some((bound.as_f64()?.floor() + 1.0).into()));
+    above.or_else(|| schema.get("minimum").cloned()).unwrap_or(0.into())
+}
+
 impl JsonExample<'_> {
     fn value(&mut self, schema: &Value, depth: usize) -> Option<Value> {
         self.values_left = self.values_left.checked_sub(1).filter(|_| depth < MAX_DEPTH)?;
@@ -45,17 +63,34 @@ impl JsonExample<'_> {
         let kind = listed.find(|kind| *kind != "null").unwrap_or(&schema["type"]);
         Some(match (kind.as_str(), other) {
             _ if schema["properties"].is_object() => self.object(schema, depth + 1)?.into(),
+            _ if schema["allOf"][1].is_object() => self.merged(&schema["allOf"], depth + 1)?,
             (_, Some(other)) => self.value(other, depth + 1)?,
             (Some("object"), _) => Map::new().into(),
             (Some("array"), _) if depth >= EXAMPLE_DEPTH || !schema["items"].is_object() => {
                 Value::Array(Vec::new())
             }
-            (Some("array"), _) => Value::Array(vec![self.value(&schema["items"], depth + 1)?]),
-            (Some("string"), _) => text_in(schema["format"].as_str()).into(),
-            (Some("integer" | "number"), _) => schema.get("minimum").cloned().unwrap_or(0.into()),
+            (Some("array"), _) => {
+                let items = 0..schema["minItems"].as_u64().unwrap_or(1).max(1);
+                items.map(|_| self.value(&schema["items"], depth + 1)).collect::<Option<_>>()?
+            }
+            (Some("string"), _) => text(schema).into(),
+            (Some("integer" | "number"), _) => number(schema),
             (Some("boolean"), _) => false.into(),
             _ => Value::Null,
         })
+    }
+
+    /// Joins the objects of an `allOf`. Of other values, the first that is not null counts.
+    fn merged(&mut self, parts: &Value, depth: usize) -> Option<Value> {
+        let mut merged = Value::Null;
+        for part in parts.as_array()? {
+            match (&mut merged, self.value(part, depth)?) {
+                (Value::Object(members), Value::Object(more)) => members.extend(more),
+                (Value::Null, first) => merged = first,
+                _ => {}
+            }
+        }
+        Some(merged)
     }
 
     fn object(&mut self, schema: &Value, depth: usize) -> Option<Map<String, Value>> {

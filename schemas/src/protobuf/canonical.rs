@@ -49,13 +49,25 @@ fn sorted(parts: impl Iterator<Item = String>) -> String {
     parts.concat()
 }
 
-fn nested_messages(declared: &MessageDescriptor, is_loose: bool) -> String {
-    let groups = declared.fields().filter(|field| is_loose && field.is_group());
+/// Returns a test of whether a nested message belongs to a map or a group of this one.
+fn is_of_field(declared: &MessageDescriptor) -> impl Fn(&MessageDescriptor) -> bool {
+    let groups = declared.fields().filter(|field| field.is_group());
     let groups = groups.filter_map(|field| Some(field.kind().as_message()?.name().to_owned()));
     let groups = BTreeSet::from_iter(groups);
-    let (of_fields, others): (Vec<_>, Vec<_>) = declared
-        .child_messages()
-        .partition(|nested| is_loose && (nested.is_map_entry() || groups.contains(nested.name())));
+    move |nested| nested.is_map_entry() || groups.contains(nested.name())
+}
+
+/// Returns whether all maps and groups stand before the other nested messages, at any depth.
+pub(super) fn has_fields_first(declared: &MessageDescriptor) -> bool {
+    let is_of_field = is_of_field(declared);
+    declared.child_messages().is_sorted_by_key(|nested| !is_of_field(&nested))
+        && declared.child_messages().all(|nested| has_fields_first(&nested))
+}
+
+fn nested_messages(declared: &MessageDescriptor, is_loose: bool) -> String {
+    let is_of_field = is_of_field(declared);
+    let (of_fields, others): (Vec<_>, Vec<_>) =
+        declared.child_messages().partition(|nested| is_loose && is_of_field(nested));
     let written = |nested| message(nested, is_loose);
     sorted(of_fields.iter().map(written)) + &String::from_iter(others.iter().map(written))
 }

@@ -3,6 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `source` | reads either form into a descriptor whose names are not resolved yet |
+//! | `parsed_text` | mends what the library parses unlike protoc or Confluent |
 //! | `similar_names` | lets the library take `id` beside `_id` |
 //! | `limits` | refuses descriptors on which the library would panic or work without bound |
 //! | `builtin` | has the imports that clients do not register |
@@ -25,6 +26,7 @@ mod encode;
 mod example;
 mod field;
 mod limits;
+mod parsed_text;
 mod print;
 mod record;
 mod similar_names;
@@ -86,9 +88,11 @@ impl ProtobufSchema {
     }
 
     /// A serializer sends a descriptor, or a text with the entries of its maps. Its records count
-    /// them, so it must not get the id of a schema that has them elsewhere.
+    /// them, so it must not get the id of a schema that has them elsewhere. Nor is a text Java's
+    /// print if it has a nested message before a field.
     pub(crate) fn may_be_reprinted(&self) -> bool {
         matches!(&self.registered, ProtobufForm::Text(text) if !text.contains("map_entry"))
+            && self.file.messages().all(|message| canonical::has_fields_first(&message))
     }
 
     pub(crate) fn example(&self) -> Option<String> {

@@ -9,6 +9,7 @@ use prost_types::source_code_info::Location;
 use prost_types::{DescriptorProto, FileDescriptorProto};
 
 use super::limits::{MAX_DECLARATIONS, MAX_NAME_BYTES};
+use super::parsed_text::{follow_protoc, qualify_confluent_names};
 use super::similar_names::{has_similar_names, with_suffixes};
 use super::wire::{WireType, put_field, take_field};
 use crate::model::{SchemaError, SchemaResult};
@@ -56,14 +57,18 @@ impl ProtobufSource {
             }
         })?;
         let locations = file.source_code_info.take().unwrap_or_default().location;
-        file.message_type.iter_mut().for_each(drop_options_of_ranges);
+        file.message_type.iter_mut().for_each(follow_protoc);
         Ok(Self { file, encoded: None, locations })
     }
 
     /// Adds the import of Confluent's options to a text, as its own parser does.
     pub(super) fn import_confluent_options(&mut self) {
+        if self.encoded.is_some() {
+            return;
+        }
+        qualify_confluent_names(&mut self.file);
         let imports = &mut self.file.dependency;
-        if self.encoded.is_none() && !imports.iter().any(|path| path == CONFLUENT_OPTIONS) {
+        if !imports.iter().any(|path| path == CONFLUENT_OPTIONS) {
             imports.push(CONFLUENT_OPTIONS.to_owned());
         }
     }
@@ -127,12 +132,6 @@ impl ProtobufSource {
             name => SchemaError::new(format!("message {name:.MAX_NAME_BYTES$}: {why}")),
         }
     }
-}
-
-/// The library lacks protoc's options for ranges of extensions, which mean nothing for a record.
-fn drop_options_of_ranges(message: &mut DescriptorProto) {
-    message.extension_range.iter_mut().for_each(|range| range.options = None);
-    message.nested_type.iter_mut().for_each(drop_options_of_ranges);
 }
 
 /// The bytes of a schema in base64, or `None` for text, which cannot do without `;` or `{`.

@@ -24,6 +24,8 @@ fn connects_converter_uses_confluents_options_without_their_import() {
         }"#;
     let schema = proto3(body);
     assert_eq!(schema.decode(&[0, 8, 7]).unwrap(), r#"{"small":7}"#);
+    let in_package = proto3(&format!("package io.confluent.connect; {body}"));
+    assert_eq!(in_package.decode(&[0, 8, 7]).unwrap(), r#"{"small":7}"#);
     let imported = proto3(&format!("import \"confluent/meta.proto\"; {body}"));
     let descriptor = parsed(SchemaType::Protobuf, &schema.protobuf_form(true).unwrap());
     assert_eq!(
@@ -50,6 +52,17 @@ fn fields_may_differ_only_in_an_underscore_in_both_forms_and_in_an_import() {
     for fields in ["int32 a = 1; int32 a = 2;", "int32 a_b = 1; int32 aB = 2;"] {
         let text = format!("syntax = \"proto3\"; message M {{ {fields} }}");
         assert!(Schema::parse(SchemaType::Protobuf, &text, &[]).is_err(), "{fields}");
+    }
+}
+
+#[test]
+fn the_hidden_oneof_of_an_optional_field_gives_way_to_a_field() {
+    for first in ["", "optional"] {
+        let schema =
+            proto3(&format!("message M {{ {first} string _id = 1; optional string id = 2; }}"));
+        let descriptor = parsed(SchemaType::Protobuf, &schema.protobuf_form(true).unwrap());
+        let json = r#"{"_id":"a","id":""}"#;
+        assert_eq!(descriptor.decode(&schema.encode(json, None).unwrap()).unwrap(), json);
     }
 }
 
@@ -86,6 +99,7 @@ fn javas_print_has_the_loose_form_of_its_schema() {
         assert!(printed.may_be_reprinted() && registered.loose_form() == printed.loose_form());
         assert_ne!(registered.loose_form(), other.loose_form());
     }
+    assert!(!message("message A {} map<int32, A> m = 1;").may_be_reprinted());
     let descriptor = message("map<int32, int32> m = 1;").protobuf_form(true).unwrap();
     assert!(!parsed(SchemaType::Protobuf, &descriptor).may_be_reprinted());
 }
@@ -148,6 +162,9 @@ fn an_example_fits_its_schema() {
         message M { repeated M more = 1; oneof one { E e = 2; bytes b = 3; } map<string, M> m = 4;
         google.protobuf.Timestamp at = 5; google.protobuf.Struct any = 6; enum E { NONE = 0; } }"#;
     let json = r##"{"type":"object","required":["n"],"properties":{"n":{"type":"integer","minimum":3},
+        "code":{"type":"string","minLength":6},"unit":{"type":"string","maxLength":2},
+        "sizes":{"type":"array","minItems":2,"items":{"type":"number","exclusiveMinimum":0}},
+        "both":{"allOf":[{"required":["a"],"properties":{"a":{}}},{"required":["b"],"properties":{"b":{}}}]},
         "next":{"$ref":"#"},"kind":{"enum":["a"]},"days":{"type":["null","array"],"items":{"type":"string","format":"date"}}}}"##;
     for schema in [parsed(SchemaType::Avro, avro), proto3(protobuf), parsed(SchemaType::Json, json)]
     {
