@@ -227,7 +227,8 @@ impl OidcProvider {
             ]));
         }
         let begun = self.post_as(ENDPOINT, form.clone(), ClientNaming::InTheForm).await;
-        let is_refused = is_refusal(&begun, &["invalid_client", "invalid_request"]);
+        let is_refused =
+            is_refusal(&begun, &["invalid_client", "invalid_request", "unauthorized_client"]);
         if is_refused && self.settings.secret().await?.is_some() {
             return self.post(ENDPOINT, form).await;
         }

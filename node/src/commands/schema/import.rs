@@ -14,8 +14,8 @@ use waymark_client::{
 use waymark_proto::v1 as wire;
 use waymark_schemas::{Referenced, Schema};
 
-use super::super::results::{Printed, blocks, lines};
-use super::import_outcome::{ImportProgress, verdict};
+use super::super::results::Printed;
+use super::import_outcome::{ImportOutcome, ImportProgress};
 use super::other_registry::{OtherRegistry, in_path};
 
 #[derive(Debug, clap::Args)]
@@ -284,8 +284,9 @@ async fn read_copies(admin: &Admin, source: &SourceRegistry) -> Result<CopyFindi
         if let Some(theirs) = version.guid().filter(|theirs| is_copy && *theirs != copied.guid) {
             found.other_guids.push(format!(
                 "version {number} of {subject}: its GUID is {} here and {theirs} there, so a record \
-                 that names it in a header cannot be decoded. Delete it permanently, and import again",
-                copied.guid
+                 that names it in a header cannot be decoded. Delete all versions with id {} \
+                 permanently, and import again",
+                copied.guid, version.id
             ));
         }
         let each = copied.dependencies.iter().map(|(name, text)| Referenced { name, text });
@@ -377,24 +378,15 @@ async fn import(
         admin.alter_registry(None, RegistryChange::Mode(None)).await?;
     }
     let mode = registry.mode.filter(|_| !finishes);
-    Ok(report(source, missing, differences, unparsed, has_own, mode))
-}
-
-fn report(
-    source: &SourceRegistry,
-    missing: usize,
-    differences: Vec<String>,
-    unparsed: Vec<String>,
-    has_own: bool,
-    mode: Option<RegistryMode>,
-) -> (Exit, Value, String) {
-    let (versions, subjects) = (source.versions.len(), source.levels.len() - 1);
-    let counts = format!(
-        "the other registry has {versions} versions in {subjects} subjects; {missing} were new"
-    );
-    let closing = verdict(differences.is_empty(), has_own, mode);
-    let is_importing = mode == Some(RegistryMode::Import);
-    let result = json!({ "versions": versions, "subjects": subjects, "new_versions": missing, "differences": differences, "unparsed": unparsed, "importing": is_importing });
-    let exit = if differences.is_empty() { Exit::Done } else { Exit::Different };
-    (exit, result, blocks([counts, lines(unparsed), lines(differences), closing]))
+    let outcome = ImportOutcome {
+        versions: source.versions.len(),
+        subjects: source.levels.len() - 1,
+        new_versions: missing,
+        without_guid: source.versions.values().filter(|version| version.guid().is_none()).count(),
+        differences,
+        unparsed,
+        has_own,
+        mode,
+    };
+    Ok(outcome.report())
 }

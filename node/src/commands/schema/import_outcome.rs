@@ -1,6 +1,10 @@
 //! Says what an import of schemas has reached, at its end or after a failure.
 
+use serde_json::{Value, json};
 use waymark_client::RegistryMode;
+use waymark_client::cli::Exit;
+
+use super::super::results::{blocks, lines};
 
 /// What an import has changed so far.
 #[derive(Debug, Default)]
@@ -21,8 +25,42 @@ impl ImportProgress {
     }
 }
 
-/// `has_own` is whether this registry has versions that the other lacks.
-pub(super) fn verdict(is_copied: bool, has_own: bool, mode: Option<RegistryMode>) -> String {
+/// What an import has found at its end. The counts are those of the other registry.
+#[derive(Debug)]
+pub(super) struct ImportOutcome {
+    pub(super) versions: usize,
+    pub(super) subjects: usize,
+    pub(super) new_versions: usize,
+    pub(super) without_guid: usize,
+    pub(super) differences: Vec<String>,
+    pub(super) unparsed: Vec<String>,
+    /// Whether this registry has versions that the other lacks.
+    pub(super) has_own: bool,
+    pub(super) mode: Option<RegistryMode>,
+}
+
+impl ImportOutcome {
+    pub(super) fn report(self) -> (Exit, Value, String) {
+        let Self { versions, subjects, new_versions, without_guid, differences, unparsed, .. } =
+            self;
+        let counts = format!(
+            "the other registry has {versions} versions in {subjects} subjects; {new_versions} were new"
+        );
+        let why = "so those have new ones here, which matters only if records name them";
+        let guids = (without_guid > 0)
+            .then(|| format!("it shows no GUID for {without_guid} of them, {why}"));
+        let closing = verdict(differences.is_empty(), self.has_own, self.mode);
+        let result = json!({
+            "versions": versions, "subjects": subjects, "new_versions": new_versions,
+            "differences": differences, "unparsed": unparsed,
+            "importing": self.mode == Some(RegistryMode::Import),
+        });
+        let exit = if differences.is_empty() { Exit::Done } else { Exit::Different };
+        (exit, result, blocks([counts, lines(guids), lines(unparsed), lines(differences), closing]))
+    }
+}
+
+fn verdict(is_copied: bool, has_own: bool, mode: Option<RegistryMode>) -> String {
     let compared = match (is_copied, has_own) {
         (false, _) => "They differ",
         (true, true) => "All of them are here, beside subjects that the other lacks",

@@ -80,7 +80,10 @@ impl OtherRegistry {
         };
         let mut answered = self.exchange_in_time(path).await;
         for pause in PAUSES_MS {
-            if !matches!(answered, Ok((StatusCode::TOO_MANY_REQUESTS, _))) {
+            if !matches!(
+                answered,
+                Ok((StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE, _))
+            ) {
                 break;
             }
             sleep(Duration::from_millis(pause)).await;

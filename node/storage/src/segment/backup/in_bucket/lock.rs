@@ -187,7 +187,8 @@ impl BackupLock {
         if self.is_index_in_doubt {
             return Err(stays("a new index may still arrive".to_owned()));
         }
-        // Never repeated: a deletion that arrives late would hit the next run's lock.
+        // Not repeated here, though the store's client may do so. A deletion that arrives late hits
+        // the next run's lock, and that run then fails as if it were taken over.
         folder.bucket.delete(&[folder.lock_name()]).await.map_err(|error| stays(error.to_string()))
     }
 
