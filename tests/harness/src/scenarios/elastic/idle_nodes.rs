@@ -23,7 +23,8 @@ pub(crate) const TEN: Scenario = Scenario {
     elasticity: SCRIPTED,
     pace: Pace::STEADY,
     after_load: |sim, _| run(sim),
-    ..Scenario::of(Steps::Fixed(SimRun::wait_until_whole))
+    // No replica may move while the checkers rest.
+    ..Scenario::of(Steps::Fixed(SimRun::finish_node_changes))
 };
 
 pub(crate) const THIRTY: Scenario = Scenario {
