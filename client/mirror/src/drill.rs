@@ -89,6 +89,17 @@ fn no_cut(options: &MirrorOptions) -> String {
     format!("no cut is complete, so offsets may be missing, or ahead of their output: {cure}")
 }
 
+/// A node lists the groups of the shards that it leads, so one that leads none may be silent.
+async fn unlisted_groups(admin: &Admin, silent_nodes: &[i32]) -> Option<String> {
+    let node = silent_nodes.first()?;
+    let has_listed = |leader: Option<i32>| leader.is_some_and(|node| !silent_nodes.contains(&node));
+    let layout = admin.describe_layout().await;
+    let is_complete =
+        layout.is_ok_and(|layout| layout.shards.iter().all(|shard| has_listed(shard.leader)));
+    let cure = "see `waymark cluster health` there";
+    (!is_complete).then(|| format!("node {node} of the standby has not listed its groups: {cure}"))
+}
+
 impl Drill {
     /// Reads what the destination knows of the topics that a mirror fills.
     ///
@@ -122,9 +133,7 @@ impl Drill {
             notes: status.topics.iter().filter_map(missed_note).chain(status.notes).collect(),
             ..Self::default()
         };
-        drill.problems.extend(
-            status.silent_nodes.iter().map(|node| format!("node {node} has not listed its groups")),
-        );
+        drill.problems.extend(Box::pin(unlisted_groups(admin, &status.silent_nodes)).await);
         drill.problems.extend(report.cut_age_ms.is_none().then(|| no_cut(options)));
         let delays =
             report.findings.into_iter().filter(|finding| finding.kind() == FindingKind::Delay);
@@ -192,6 +201,7 @@ impl Mirror {
         if let Some(catalog) = &self.catalog {
             drill.catalog_changes = catalog.uncopied().await?;
             drill.notes.extend(catalog.own_revocations().await);
+            drill.notes.extend(Box::pin(self.lacking_settings()).await?);
         } else if let Err(error) = self.source.sizes().await
             && error.source_code() == Some(ResponseError::ClusterAuthorizationFailed)
         {

@@ -10,6 +10,9 @@ use crate::source::LogBound;
 /// Returns whether a partition may lag.
 type LagTest = fn(&wire::MirrorPartition) -> bool;
 
+/// Every sentence on an open transaction has these words.
+pub const OPEN_TRANSACTION: &str = "a transaction is open at offset";
+
 impl Mirror {
     /// Returns the cause and the cure, if another attempt would wait in vain.
     pub(crate) async fn lasting_obstacle(&self, topics: &[wire::MirrorTopic]) -> Option<String> {
@@ -53,7 +56,7 @@ impl Mirror {
                     && self.source.log_bound(leader, &at, LogBound::LastStable).await? == copied
                 {
                     return Ok(Some(format!(
-                        "a transaction is open at offset {copied} of {at} at the source, and \
+                        "{OPEN_TRANSACTION} {copied} of {at} at the source, and \
                          nothing after it is copied. Let its producer end it, or abort it there \
                          with kafka-transactions or `waymark transaction abort`"
                     )));

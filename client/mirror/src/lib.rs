@@ -58,6 +58,7 @@ pub use acls::AclPlan;
 pub use context::Mirror;
 pub use drill::{Drill, RepeatedWork, UncopiedRecords};
 pub use error::{MirrorError, Result};
+pub use lasting_obstacles::OPEN_TRANSACTION;
 pub use options::{Intervals, MirrorOptions, Selection};
 pub use pair::{
     ClusterPair, FailedOver, PairedCluster, Rejoined, SaveFolder, SavedTopic, SwitchPlan,

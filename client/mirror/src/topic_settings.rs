@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use waymark_node_base::mutants;
 use waymark_proto::mirror::{COPIED_KEYS, READ_ONLY_KEY};
+use waymark_proto::v1 as wire;
 
 use crate::source::SourceSetting;
 
@@ -17,6 +18,13 @@ const SWITCHED_OFF: [(&str, &str); 3] = [
     ("min.cleanable.dirty.ratio", "0"),
     ("segment.ms", FOR_EVER),
 ];
+
+const TIERING_KEY: &str = "remote.storage.enable";
+const LOCAL_RETENTION_KEYS: [&str; 2] = ["local.retention.bytes", "local.retention.ms"];
+/// The value of a local retention that sets nothing.
+const NO_LOCAL_RETENTION: &str = "-2";
+/// The settings that reach a standby with the catalog begin so.
+const OF_THE_CATALOG: [&str; 2] = ["confluent.", "errors.deadletterqueue."];
 
 /// Returns the effective values: a broker's default of 30 days must not become our 7 at promotion.
 pub(crate) fn copied(settings: &BTreeMap<String, SourceSetting>) -> BTreeMap<String, String> {
@@ -62,6 +70,29 @@ pub(crate) fn omitted(settings: &BTreeMap<String, SourceSetting>) -> Vec<String>
     };
     let each = settings.iter().filter(is_omitted);
     each.map(|(key, setting)| format!("{key}={}", setting.value)).collect()
+}
+
+/// Returns the settings by which a topic is tiered, or none if it is not.
+pub(crate) fn of_tiering(settings: &BTreeMap<String, SourceSetting>) -> BTreeMap<String, String> {
+    let is_tiered = settings.get(TIERING_KEY).is_some_and(|setting| setting.value == "true");
+    let keys = LOCAL_RETENTION_KEYS.into_iter().chain([TIERING_KEY]).filter(|_| is_tiered);
+    keys.filter_map(|key| Some((key.to_owned(), settings.get(key)?.value.clone()))).collect()
+}
+
+/// Returns whether a copy has a setting.
+pub(crate) fn has(copy: &wire::MirrorTopic, key: &str, value: &str) -> bool {
+    let own = copy.configs.iter().find(|config| config.key == key);
+    let unset = LOCAL_RETENTION_KEYS.contains(&key).then_some(NO_LOCAL_RETENTION);
+    own.and_then(|config| config.value.as_deref()).or(unset) == Some(value)
+}
+
+/// Returns those of the [`omitted`] settings that a standby's topic will lack after a promotion.
+pub(crate) fn lacking<'a>(copy: &wire::MirrorTopic, omitted: &'a [String]) -> Vec<&'a str> {
+    let lacks = |setting: &&str| {
+        !OF_THE_CATALOG.iter().any(|start| setting.starts_with(start))
+            && setting.split_once('=').is_some_and(|(key, value)| !has(copy, key, value))
+    };
+    omitted.iter().map(String::as_str).filter(lacks).collect()
 }
 
 #[cfg(test)]

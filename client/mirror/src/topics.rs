@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, stream};
-use waymark_client::ErrorCode;
+use waymark_client::{ConfigChange, ErrorCode};
 use waymark_proto::ids::TopicId;
 use waymark_proto::mirror::{READ_ONLY_KEY, deletion_advice};
 use waymark_proto::suggested_command::SuggestedCommand;
@@ -55,6 +55,9 @@ pub struct PlannedTopic {
     pub omitted_settings: Vec<String>,
     /// Its bytes at the source, if a dry run has learnt them.
     pub bytes: Option<u64>,
+    /// The settings of its tiering, which only a standby takes.
+    #[serde(skip)]
+    tiering: BTreeMap<String, String>,
     #[serde(skip)]
     source_id: Option<TopicId>,
     #[serde(skip)]
@@ -122,6 +125,7 @@ impl Mirror {
                 settings: topic_settings::copied(&settings),
                 omitted_settings: topic_settings::omitted(&settings),
                 bytes: None,
+                tiering: topic_settings::of_tiering(&settings),
                 source_id: topic.id,
                 present,
                 name,
@@ -154,6 +158,18 @@ impl Mirror {
             PlannedAction::Continue | PlannedAction::Promoted => None,
         };
         Ok(self.checked_plan().await?.into_iter().filter_map(uncopied).collect())
+    }
+
+    /// Words the settings that a standby's topics lack.
+    pub(crate) async fn lacking_settings(&self) -> Result<Vec<String>> {
+        let sentence = |topic: &PlannedTopic| {
+            let lacking = topic_settings::lacking(topic.present.as_ref()?, &topic.omitted_settings);
+            let cure = "set that there with `waymark topic alter`; tiering needs a bucket";
+            let (name, listed) = (&topic.name, lacking.join(", "));
+            (!lacking.is_empty())
+                .then(|| format!("topic {name}: the standby lacks {listed}: {cure}"))
+        };
+        Ok(self.plan_topics().await?.iter().filter_map(sentence).collect())
     }
 
     fn action(
@@ -221,8 +237,15 @@ impl Mirror {
     async fn follow_topic(&self, topic: &PlannedTopic) -> Result<()> {
         match (&topic.action, &topic.present) {
             (PlannedAction::Blocked(why), _) => Err(MirrorError::Refused(why.clone())),
-            (PlannedAction::Create, _) => self.create_topic(topic).await,
+            (PlannedAction::Create, _) => {
+                self.create_topic(topic).await?;
+                self.follow_tiering(topic, &wire::MirrorTopic::default()).await;
+                Ok(())
+            }
             (PlannedAction::Continue, Some(present)) => {
+                // First, since a retention cannot fall below the local one. If that one cannot
+                // rise yet, it does in the next round.
+                self.follow_tiering(topic, present).await;
                 let configs = differing(present, &topic.settings);
                 if configs.is_empty() && topic.partitions <= present.partition_count {
                     return Ok(());
@@ -235,6 +258,22 @@ impl Mirror {
                 Ok(())
             }
             (PlannedAction::Continue | PlannedAction::Promoted, _) => Ok(()),
+        }
+    }
+
+    /// Tiers a standby's topic as the main cluster does. Without a bucket, the copy goes on.
+    async fn follow_tiering(&self, topic: &PlannedTopic, present: &wire::MirrorTopic) {
+        let differs = |(key, value): &(&String, &String)| {
+            !self.options.local_settings.contains_key(*key)
+                && !topic_settings::has(present, key, value)
+        };
+        let changes = topic.tiering.iter().filter(differs);
+        let changes = changes.map(|(key, value)| ConfigChange::Set(key.clone(), value.clone()));
+        let changes = Vec::from_iter(changes.filter(|_| self.catalog.is_some()));
+        if !changes.is_empty()
+            && let Err(error) = self.admin.alter_configs(&topic.name, changes, None).await
+        {
+            self.warn(&format!("the tiering of topic {}", topic.name), error);
         }
     }
 

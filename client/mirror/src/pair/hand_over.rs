@@ -42,7 +42,7 @@ fn waits(why: impl std::fmt::Display) -> MirrorError {
 /// Says why a fenced cluster may still take a record or a commit.
 fn fence_obstacle(changing_topics: i32, unconfirmed_nodes: &[i32]) -> Option<String> {
     let of_topics = (changing_topics > 0)
-        .then(|| format!("{changing_topics} topics have yet to take the fence"));
+        .then(|| format!("the fence has yet to reach {changing_topics} of the topics"));
     let of_nodes =
         unconfirmed_nodes.first().map(|node| format!("node {node} has yet to confirm the fence"));
     of_topics.or(of_nodes).filter(|_| !mutants::planted!("fence-not-awaited"))

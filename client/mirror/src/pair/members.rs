@@ -205,7 +205,7 @@ impl SeenCluster<'_> {
         while self.described.changing_topics > 0 {
             if Instant::now() >= deadline {
                 return Err(self.cluster.failed(MirrorError::NotYet(format!(
-                    "{} topics have yet to take its role: see `waymark cluster health`",
+                    "its role has yet to reach {} of the topics: see `waymark cluster health`",
                     self.described.changing_topics
                 ))));
             }
@@ -235,7 +235,7 @@ impl SeenCluster<'_> {
                 "a shard has not listed its transactions: see `waymark cluster health`".to_owned()
             }
             (open, _) => format!(
-                "{open} transactions are open: `waymark transaction abort` ends one before its timeout"
+                "it has open transactions ({open}): `waymark transaction abort` ends one at once"
             ),
         };
         Err(self.cluster.failed(MirrorError::NotYet(why)))

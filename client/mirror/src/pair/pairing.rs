@@ -180,8 +180,9 @@ impl ClusterPair {
     /// Fences a main cluster, and needs only that one. Returns a sentence for its role.
     ///
     /// # Errors
-    /// If it does not answer, or is a standby or in no pair.
-    pub async fn fence(&self, name: &str) -> Result<String> {
+    /// If it does not answer, or is a standby or in no pair. Also if a failover has promoted it,
+    /// and its peer has not rejoined, or is silent and the fence is not forced.
+    pub async fn fence(&self, name: &str, is_forced: bool) -> Result<String> {
         let mut cluster = self.clusters[self.index_of(name)?].see(self.options.patience).await?;
         if !matches!(cluster.role(), PairRole::Main | PairRole::Fenced) {
             return Err(refused(format_args!(
@@ -190,6 +191,16 @@ impl ClusterPair {
             )));
         }
         let peer = self.clusters[1 - self.index_of(name)?].see(self.contact_time()).await;
+        if let Err(silence) = &peer
+            && cluster.has_failed_over()
+            && !is_forced
+        {
+            return Err(refused(format_args!(
+                "a failover has made {name} the main cluster, so you may mean its peer. Give \
+                 --force only if that one has taken over since: the fence cannot be lifted without \
+                 it ({silence})"
+            )));
+        }
         if let Some(peer) = peer.ok().filter(|peer| cluster.supersedes(peer)) {
             return Err(refused(format_args!(
                 "{}, and has no standby. The former main cluster is {}",

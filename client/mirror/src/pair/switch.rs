@@ -112,7 +112,8 @@ impl ClusterPair {
             && old.names_as_peer(&standby)
             && standby.state.term == old.state.term + 1;
         // Somebody has fenced a new main cluster, whose peer cannot be promoted.
-        let has_no_standby = (old.role(), standby.role()) == (PairRole::Fenced, PairRole::Fenced)
+        let has_no_standby = old.role() == PairRole::Fenced
+            && matches!(standby.role(), PairRole::Fenced | PairRole::Main)
             && old.names_as_peer(&standby)
             && old.state.term > standby.state.term;
         if old.feeds(&standby) && old.role() == PairRole::Fenced {

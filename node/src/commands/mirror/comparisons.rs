@@ -59,7 +59,10 @@ pub(super) async fn verify(given: &VerifyArguments, invocation: &Invocation<'_>)
     });
     let groups = mirror.unverified_groups().await.map_err(failure)?;
     let status = given.source.file.connect(invocation).await?.admin().mirror_status().await?;
-    let warnings = BTreeSet::from_iter(groups.iter().cloned().chain(status.notes));
+    // The source has just been asked for those, and the last report is older.
+    let notes =
+        status.notes.into_iter().filter(|note| !note.contains(waymark_mirror::OPEN_TRANSACTION));
+    let warnings = BTreeSet::from_iter(groups.iter().cloned().chain(notes));
     let text = blocks([table, lines(differences), lines(warnings.iter().cloned())]);
     let exit = if is_identical { Exit::Done } else { Exit::Different };
     let is_complete = topics.iter().all(VerifiedTopic::is_complete) && groups.is_empty();

@@ -46,6 +46,9 @@ pub(in crate::commands) struct FenceArguments {
     /// The cluster to fence
     #[arg(value_name = "CLUSTER")]
     cluster: String,
+    /// Fence it although a failover has promoted it, and its peer does not answer
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     file: FileArgument,
 }
@@ -88,7 +91,10 @@ pub(super) async fn switch(given: &SwitchArguments, invocation: &Invocation<'_>)
 }
 
 pub(super) async fn fence(given: &FenceArguments, invocation: &Invocation<'_>) -> Printed {
-    let role = pair_of(&given.file, invocation)?.fence(&given.cluster).await.map_err(failure)?;
+    let role = pair_of(&given.file, invocation)?
+        .fence(&given.cluster, given.force)
+        .await
+        .map_err(failure)?;
     printed(vec![role], None)
 }
 

@@ -6,6 +6,7 @@ use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::commands::waymark;
 use crate::mirror::standby::status_shows;
 use crate::running::Running;
+use crate::tiering::cluster_with;
 
 /// Two open clusters, and the mirror's file.
 struct OpenPair {
@@ -17,7 +18,10 @@ struct OpenPair {
 impl OpenPair {
     async fn start() -> Self {
         let (east, _) = Cluster::start_for_kafka("").await.with_topic(1).await;
-        let west = Cluster::start_for_kafka("").await;
+        Self::of(east, Cluster::start_for_kafka("").await)
+    }
+
+    fn of(east: Cluster, west: Cluster) -> Self {
         let mut tables = Vec::new();
         for (name, cluster) in [("east", &east), ("west", &west)] {
             for (key, addresses) in
@@ -213,4 +217,28 @@ async fn the_mirror_follows_to_an_empty_cluster_at_the_addresses_of_a_lost_stand
     pair.run("pair --main east");
     pair.await_check(|printed| printed.contains("not copied: 0 records")).await;
     assert_eq!(pair.west.run(&format!("consume {TOPIC} -e")).lines().count(), 10);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_tiers_as_its_main_cluster_does_and_takes_over_without_one_of_its_nodes() {
+    let buckets = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [east, west] = buckets
+        .each_ref()
+        .map(|bucket| cluster_with(&format!("url = 'file://{}'", bucket.path().display())));
+    let mut pair = OpenPair::of(east.begin().await, west.begin().await);
+    pair.run("pair --main east");
+    let settings = "-c remote.storage.enable=true -c local.retention.ms=1 -c min.insync.replicas=1";
+    pair.east.run(&format!("topic create old --partitions 1 {settings}"));
+    pair.east.run_with("produce old", &numbers(10));
+    let _mirror = pair.start_mirror();
+    pair.await_check(|printed| printed.contains("lacks min.insync.replicas=1: set that")).await;
+
+    pair.west.kill(3);
+    pair.await_check(|printed| printed.contains("not copied: 0 records")).await;
+    pair.east.nodes().for_each(|node| pair.east.kill(node));
+    pair.run("failover --accept-loss");
+    pair.assert_refused("fence west", "you may mean its peer");
+    let described = pair.west.run("topic describe old");
+    assert!(described.contains("remote.storage.enable"), "{described}");
+    assert_eq!(pair.west.run("consume old -e").lines().count(), 10);
 }

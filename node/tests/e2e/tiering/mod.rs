@@ -35,7 +35,7 @@ fn settings(bucket: &str) -> String {
 }
 
 /// Configures three nodes with a bucket, and starts none.
-fn cluster_with(bucket: &str) -> Cluster {
+pub(crate) fn cluster_with(bucket: &str) -> Cluster {
     let mut cluster = Cluster::of_size(3, Program::Current, &settings(bucket)).for_kafka();
     // These tests restart all nodes often, and fewer shards are ready sooner.
     cluster.nodes().for_each(|node| cluster.set(node, "WAYMARK_CLUSTER_SHARDS_PER_NODE", "1"));

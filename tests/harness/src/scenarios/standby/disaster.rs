@@ -98,7 +98,7 @@ fn switch_back(
         }
     });
     if sim.hosts.draw(0, 2) == 0 {
-        regions.command(sim, async |pair| pair.fence("west").await)?;
+        regions.command(sim, async |pair| pair.fence("west", false).await)?;
         regions.command(sim, async |pair| pair.cancel_switch().await)?;
     }
     regions.command(sim, async |pair| {
