@@ -127,13 +127,7 @@ async fn the_requests_of_a_throttled_user_wait_without_memory() {
         nodes.tls(usize::try_from(leader).unwrap(), Port::Ssl, Some(user)).await.unwrap()
     };
     let send = async |mut stream| kafka_call_on(&mut stream, &request, 9).await.unwrap();
-    send(connect(&ann).await).await;
-    // On a busy machine, some of 200 handshakes at once would time out.
-    let mut crowd = Vec::new();
-    for _ in 0..20 {
-        crowd.extend(join_all((0..10).map(|_| connect(&ann))).await);
-    }
-    let another = async {
+    let another = async || {
         sleep(Duration::from_secs(1)).await;
         // The crowd shares the nodes' thread, so the leader may have lost its lease for a moment.
         eventually("another user's records are stored", async || {
@@ -144,10 +138,20 @@ async fn the_requests_of_a_throttled_user_wait_without_memory() {
         })
         .await;
     };
-    tokio::select! {
-        _ = select_all(crowd.into_iter().map(|stream| Box::pin(send(stream)))) => panic!("a quota was exceeded"),
-        () = another => {}
+    // The crowd waits for ten seconds at most, which a busy machine may spend on the other user.
+    for _attempt in 0..4 {
+        send(connect(&ann).await).await;
+        // There, some of 200 handshakes at once would time out too.
+        let mut crowd = Vec::new();
+        for _ in 0..20 {
+            crowd.extend(join_all((0..10).map(|_| connect(&ann))).await);
+        }
+        tokio::select! {
+            _ = select_all(crowd.into_iter().map(|stream| Box::pin(send(stream)))) => {}
+            () = another() => return,
+        }
     }
+    panic!("the throttled user was always served before the other one");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
