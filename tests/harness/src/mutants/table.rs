@@ -227,9 +227,9 @@ pub const TABLE: &[Mutant] = &[
     mutant("aborted-record-supersedes", "G10", Profile::Transactions, Breaks("G10c"), 3),
     mutant("handoff-ignores-pending", "G10", Profile::Transactions, Breaks("G10d"), 2),
     mutant("condition-ignores-pending", "G10", Profile::Transactions, Breaks("G10d"), 1),
-    mutant("fenced-learns-epoch", "G10", Profile::Transactions, Breaks("G10d"), 10),
+    mutant("fenced-learns-epoch", "G10", Profile::Transactions, Breaks("G10d"), 16),
     mutant("write-after-marker", "G10", Profile::Transactions, Breaks("G10e"), 3),
-    mutant("forgotten-ignored", "G10", Profile::Transactions, Breaks("G10e"), 95),
+    mutant("forgotten-ignored", "G10", Profile::Transactions, Breaks("G10e"), 97),
     mutant("markers-not-resent", "G10", Profile::Transactions, Breaks("G10e"), 7),
     mutant("age-restarts", "G10", Profile::Transactions, Breaks("G10e"), 1),
     mutant(
