@@ -79,6 +79,8 @@ impl Catalog {
         let (name, keys) = (AUDIT_TOPIC.to_owned(), KeySet::Original);
         let spec = TopicSpec { name, partitions: 2, replication, configs, keys, time_ms };
         self.create_topic(id, spec, None)?;
+        // A standby may enable it too, and a restart would derive this from the role.
+        self.follow_role();
         let next = self.access.version() + 1;
         let number = next.saturating_sub(crate::access::HISTORY as u64) + 1;
         let start = HistoryPosition { number, part: 0 };

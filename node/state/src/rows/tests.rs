@@ -8,8 +8,10 @@ use waymark_node_base::mutants;
 use waymark_proto::ids::ShardId;
 
 use super::*;
-use crate::command::{CommitOffsets, OffsetCommit};
+use crate::access::AuditTopicChange;
+use crate::command::{CatalogCommand, CommitOffsets, OffsetCommit};
 use crate::shard::EntryAt;
+use crate::standby::{PairChange, PairPeer, StandbyEntry};
 use crate::tests::arbitrary;
 use crate::{Command, Features};
 
@@ -33,6 +35,30 @@ fn restored(table: &Table) -> ShardState {
 /// All rows of a state, as replicas compare them.
 fn whole(state: ShardState) -> Table {
     state.into_rows().flatten().map(|row| (row.key, row.value.unwrap())).collect()
+}
+
+#[test]
+fn a_topic_that_a_standby_creates_comes_back_from_its_rows_with_the_same_role() {
+    let mut state = ShardState::new(ShardId::CATALOG);
+    let peer = PairPeer { cluster_id: "other".into(), name: "east".into(), term: 1, id_ceiling: 3 };
+    let change = PairChange::BecomeStandby { peer, adopted: Vec::new(), deleted: Vec::new() };
+    let enable =
+        AuditTopicChange::Enable { topic: arbitrary::topic(1), replication: 3, time_ms: 4 };
+    let commands = [
+        arbitrary::bootstrap(3),
+        arbitrary::pool(3, 3),
+        CatalogCommand::Standby(StandbyEntry { term: 0, time_ms: 2, change }),
+        CatalogCommand::AuditTopic(enable),
+    ];
+    for (index, command) in (0..).zip(commands) {
+        state.apply(
+            EntryAt { index, term: 1, leader: Default::default() },
+            Command::Catalog(command),
+        );
+    }
+    state.drain_rows();
+    assert_eq!(state.catalog().unwrap().topics().count(), 1);
+    assert_eq!(restored(&whole(state.clone())), state);
 }
 
 proptest! {
