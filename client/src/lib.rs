@@ -95,7 +95,8 @@ pub use admin::{
 };
 pub use admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
-    PoolLayout, ShardLayout, ShardLoss,
+    PartitionMoveReason, PartitionMoveStage, PartitionMoveStatus, PoolLayout, ShardLayout,
+    ShardLoss,
 };
 pub use admin::{ClusterRole, PairStatus};
 pub use admin::{

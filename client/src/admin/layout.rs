@@ -4,40 +4,9 @@ use std::collections::BTreeMap;
 
 use waymark_proto::v1 as wire;
 
+use super::partition_moves::PartitionMoveStatus;
+use super::worded::{unsigned, worded};
 use crate::metadata::grpc_address;
-
-/// Defines an enum like the protocol's of the same name, with the word for each value.
-macro_rules! worded {
-    ($(#[$about:meta])* $name:ident { $($(#[$doc:meta])* $value:ident = $word:literal,)* }) => {
-        $(#[$about])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        #[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
-        #[non_exhaustive]
-        pub enum $name {
-            $($(#[$doc])* $value,)*
-            /// A newer node has sent a value that this client does not know.
-            Unknown,
-        }
-
-        impl $name {
-            fn read(value: wire::$name) -> Self {
-                match value {
-                    $(wire::$name::$value => Self::$value,)*
-                    wire::$name::Unspecified => Self::Unknown,
-                }
-            }
-        }
-
-        impl std::fmt::Display for $name {
-            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str(match self {
-                    $(Self::$value => $word,)*
-                    Self::Unknown => "unknown",
-                })
-            }
-        }
-    };
-}
 
 worded! {
     /// A node's part in its cluster.
@@ -111,11 +80,15 @@ pub struct ClusterLayout {
     pub bytes_per_second: u64,
     /// What holds planned work up, with the cure.
     pub obstacles: Vec<String>,
-    /// Whether no node joins or leaves, no pool changes, and no replica or leader has to move.
+    /// Whether no node joins or leaves, no pool changes, and nothing has to move.
     pub settled: bool,
     /// What it costs to declare a disk lost. Empty in the answer to any other call.
     #[cfg_attr(feature = "cli", serde(skip))]
     pub losses: Vec<ShardLoss>,
+    /// The moves of partitions that have begun, then the planned ones; 1,000 at most.
+    pub partition_moves: Vec<PartitionMoveStatus>,
+    /// The topics of all of them, also of those that are not listed.
+    pub moving_topics: Vec<String>,
 }
 
 /// A shard in use that has no majority without a lost disk.
@@ -254,12 +227,14 @@ impl ClusterLayout {
             obstacles: it.obstacles,
             settled: it.settled,
             losses: it.losses.into_iter().map(shard_loss).collect(),
+            partition_moves: it
+                .partition_moves
+                .into_iter()
+                .map(PartitionMoveStatus::read)
+                .collect(),
+            moving_topics: it.moving_topics,
         }
     }
-}
-
-fn unsigned(value: i64) -> u64 {
-    value.try_into().unwrap_or(0)
 }
 
 fn node(it: wire::NodeLayout) -> NodeLayout {

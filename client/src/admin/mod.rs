@@ -50,6 +50,7 @@ mod mirror_status;
 mod model;
 mod nodes;
 mod offsets;
+mod partition_moves;
 mod records;
 mod roles;
 mod rotation;
@@ -61,6 +62,7 @@ mod topic_defaults;
 mod topic_status;
 mod topics;
 mod transactions;
+mod worded;
 
 use std::time::Duration;
 
@@ -109,6 +111,7 @@ pub use model::{
     TopicListing, UpgradeDescription,
 };
 pub use nodes::ClusterChange;
+pub use partition_moves::{PartitionMoveReason, PartitionMoveStage, PartitionMoveStatus};
 pub use records::RecordsRead;
 pub use roles::{Grant, Role};
 pub use rotation::{CertificateToRevoke, OldPassword, PasswordRotated, RevokedCertificate};

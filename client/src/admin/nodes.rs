@@ -10,12 +10,19 @@ use waymark_proto::v1::node_service_client::NodeServiceClient;
 use super::Admin;
 use super::access::call;
 use super::layout::{ClusterLayout, NodeLayout, NodePhase};
+use super::partition_moves::{PartitionMoveReason, PartitionMoveStatus};
 use crate::connections::NodeLink;
 use crate::error::Result;
 
 fn service(link: &NodeLink) -> NodeServiceClient<Channel> {
     NodeServiceClient::new(link.channel.clone())
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
+}
+
+/// Returns whether a topic may have queued moves beyond the end of a layout's list.
+fn is_unlisted(topic: &String, layout: &ClusterLayout) -> bool {
+    const MOST_LISTED: usize = 1_000;
+    layout.partition_moves.len() >= MOST_LISTED && layout.moving_topics.contains(topic)
 }
 
 /// What an operator asks of the cluster.
@@ -54,11 +61,36 @@ pub enum ClusterChange {
         /// The limit of each move; 0 restores the configured rate.
         bytes_per_second: Option<i64>,
     },
-    /// Abandon a move of the automatic balance, and pause the balance.
+    /// Abandon the move of a partition, or a move of the automatic balance, which then pauses.
     Cancel(i64),
     /// Give a node's disk up for ever, so that an empty one may replace it whatever that costs.
     /// [`Admin::plan_change`] lists the cost in [`ClusterLayout::losses`].
     DeclareLost(i32),
+    /// Spread a topic evenly over the shards of its pool, and take its placed partitions back.
+    SpreadTopic(String),
+    /// Move each partition of a topic into the pool of a replication factor.
+    TopicReplication {
+        /// The topic.
+        topic: String,
+        /// Its new factor.
+        factor: i32,
+    },
+    /// Move a partition to exactly these nodes.
+    MovePartition {
+        /// The topic.
+        topic: String,
+        /// The partition.
+        partition: i32,
+        /// The nodes, of which the first leads.
+        nodes: Vec<i32>,
+    },
+    /// Cancel the queued and the running moves of a topic's partitions.
+    CancelMoves {
+        /// The topic.
+        topic: String,
+        /// The partition; `None` for all.
+        partition: Option<i32>,
+    },
 }
 
 impl ClusterChange {
@@ -84,9 +116,44 @@ impl ClusterChange {
                 pools.all(|it| it.replication == to && it.changing_shards == 0)
             }
             Self::Balance { .. } => layout.settled,
-            Self::Cancel(id) => layout.moves.iter().all(|it| it.id != Some(id)),
+            Self::Cancel(id) => {
+                layout.moves.iter().all(|it| it.id != Some(id))
+                    && layout.partition_moves.iter().all(|moving| moving.id != Some(id))
+            }
             Self::DeclareLost(_) => true,
+            Self::CancelMoves { .. } => {
+                self.partition_moves(layout).all(|moving| moving.id.is_none())
+            }
+            Self::SpreadTopic(ref topic)
+            | Self::TopicReplication { ref topic, .. }
+            | Self::MovePartition { ref topic, .. } => {
+                self.partition_moves(layout).next().is_none() && !is_unlisted(topic, layout)
+            }
         }
+    }
+
+    /// Returns the moves of partitions for which this change waits.
+    pub(crate) fn partition_moves<'a>(
+        &self,
+        layout: &'a ClusterLayout,
+    ) -> impl Iterator<Item = &'a PartitionMoveStatus> {
+        layout.partition_moves.iter().filter(move |moving| {
+            // The balance's plan may wait for a node, which is no reason to wait with it.
+            let is_asked = moving.id.is_some() || moving.reason != PartitionMoveReason::Balance;
+            match self {
+                Self::Add(_) | Self::Balance { .. } => true,
+                Self::SpreadTopic(topic)
+                | Self::TopicReplication { topic, .. }
+                | Self::CancelMoves { topic, partition: None } => {
+                    is_asked && moving.topic == *topic
+                }
+                Self::MovePartition { topic, partition, .. }
+                | Self::CancelMoves { topic, partition: Some(partition) } => {
+                    is_asked && (&moving.topic, moving.partition) == (topic, *partition)
+                }
+                _ => false,
+            }
+        })
     }
 
     /// Returns the nodes that this change removes.
@@ -120,6 +187,16 @@ impl ClusterChange {
             }
             Self::Cancel(id) => request.cancel = Some(id),
             Self::DeclareLost(node) => request.declare_lost = Some(node),
+            Self::SpreadTopic(topic) => request.spread_topic = Some(topic),
+            Self::TopicReplication { topic, factor } => {
+                request.topic_replication = Some(wire::TopicReplicationChange { topic, factor });
+            }
+            Self::MovePartition { topic, partition, nodes } => {
+                request.move_partition = Some(wire::PartitionPlacement { topic, partition, nodes });
+            }
+            Self::CancelMoves { topic, partition } => {
+                request.cancel_moves = Some(wire::MoveCancellation { topic, partition });
+            }
         }
         request
     }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::Context;
 use super::access::note_leftovers;
 use super::exit::{EXIT_CODES, Exit, Failure};
+use super::nodes::{TopicMoveCommand, move_partitions};
 use super::output::{rendered, table};
 use super::topic_defaults::{DefaultsArguments, defaults};
 use super::topic_delete_records::{DeleteRecordsArguments, delete_records};
@@ -37,6 +38,9 @@ pub enum TopicCommand {
     DeleteRecords(DeleteRecordsArguments),
     /// Remove all values of a key from every file of every replica, and confirm it
     Erase(EraseArguments),
+    /// Move partitions
+    #[command(flatten)]
+    Moves(TopicMoveCommand),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -115,6 +119,7 @@ pub(super) async fn run(command: TopicCommand, context: &mut Context<'_>) -> Res
         TopicCommand::Delete(arguments) => delete(&admin, arguments, context).await,
         TopicCommand::DeleteRecords(arguments) => delete_records(&admin, arguments, context).await,
         TopicCommand::Erase(arguments) => erase(&admin, arguments, context).await,
+        TopicCommand::Moves(command) => move_partitions(&admin, command, context).await,
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
+use tokio::time::{Duration, Instant};
 use waymark_node_consensus::{ApplyObserver, Leadership, LedShard};
 use waymark_node_state::Effect;
 use waymark_proto::ids::{ShardId, TopicPartition};
@@ -25,6 +26,7 @@ struct PartitionWaiters {
 /// The registry of waiters. Consensus reports changes to it, and the broker waits on it.
 #[derive(Debug, Default)]
 pub struct ChangeNotifier {
+    resumed_at: Mutex<BTreeMap<ShardId, Instant>>,
     /// Partition waiters, grouped by shard because a leadership change wakes a whole shard.
     /// Partitions without waiters have no entry.
     waiting: Mutex<BTreeMap<ShardId, BTreeMap<TopicPartition, PartitionWaiters>>>,
@@ -109,6 +111,12 @@ impl ChangeNotifier {
         self.catalog.subscribe()
     }
 
+    /// Returns whether a partition of a shard has lately begun to take the writes that its move had
+    /// refused.
+    pub(super) fn has_resumed_within(&self, shard: ShardId, time: Duration) -> bool {
+        self.resumed_at.lock().get(&shard).is_some_and(|at| at.elapsed() < time)
+    }
+
     pub(super) fn metadata(&self) -> watch::Receiver<i64> {
         self.metadata.subscribe()
     }
@@ -183,9 +191,15 @@ impl Drop for Waiter {
 fn partition_of(effect: &Effect) -> Option<TopicPartition> {
     match effect {
         Effect::Append(batch) => Some(batch.at),
-        Effect::LogStart { at, .. } | Effect::Opened(at) | Effect::Closed(at) => Some(*at),
-        // Compaction gives a waiting reader nothing new.
+        Effect::LogStart { at, .. }
+        | Effect::Opened(at)
+        | Effect::Closed(at)
+        | Effect::Hidden(at) => Some(*at),
+        // Compaction and hidden copies give a waiting reader nothing new.
         Effect::Rewritten { .. }
+        | Effect::Copied(_)
+        | Effect::Resumed(_)
+        | Effect::Dropped { .. }
         | Effect::Swap { .. }
         | Effect::GroupChanged(_)
         | Effect::CatalogChanged
@@ -200,6 +214,9 @@ impl ApplyObserver for ChangeNotifier {
         }
         if effects.contains(&Effect::CatalogChanged) {
             self.due.notify_one();
+        }
+        if effects.iter().any(|effect| matches!(effect, Effect::Resumed(_))) {
+            self.resumed_at.lock().insert(shard, Instant::now());
         }
         self.notify_groups(effects);
         let waiting = self.waiting.lock();

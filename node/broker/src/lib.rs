@@ -26,7 +26,8 @@
 //! | `groups` | consumer groups: members, hand-off, history |
 //! | `share` | share groups: locks, acknowledgements, dead letters; the settings of groups |
 //! | `cluster` | node liveness, leaders, health and replica comparison |
-//! | `balance` | where replicas and leaders belong as nodes join and leave |
+//! | `balance` | where replicas, partitions and leaders belong as nodes join and leave |
+//! | `partition_moves` | copying a partition to another shard, and switching to it |
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
 //! | `team_mistakes` | what a team has caused, as notes and a metric |
 //! | `checked_clock`, `future_times` | the time of an append, and notes on times that keep records |
@@ -77,6 +78,7 @@ mod old_timestamps;
 mod old_versions;
 pub mod other_nodes;
 mod partition_log;
+mod partition_moves;
 mod producer_ids;
 mod producer_limit;
 mod read_barrier;
@@ -318,6 +320,7 @@ impl Broker {
             Box::pin(tiering::run(&self.core)),
             Box::pin(tenants::run(&self.core)),
             Box::pin(allowances::run(&self.core)),
+            partition_moves::run(&self.core),
         );
     }
 }

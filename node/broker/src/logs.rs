@@ -14,7 +14,9 @@ use waymark_node_state::{PartitionView, Receipt, SequenceRule};
 use waymark_node_storage::bundles::DownloadId;
 use waymark_node_storage::pieces::Pieces;
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
+use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
+
+use crate::refusal::not_open;
 
 /// One batch to append.
 #[derive(Debug, Clone)]
@@ -33,7 +35,22 @@ pub struct Append {
     pub sequence_rule: SequenceRule,
     /// From [`prepare_writes`](crate::admin::TransactionAdmin::prepare_writes), for a batch of a
     /// transaction.
-    pub transaction: Option<Arc<TransactionalWrite>>,
+    pub transaction: Option<PreparedWrite>,
+}
+
+/// Lets one shard write for a transaction, whose coordinator owes that shard a marker.
+#[derive(Debug, Clone)]
+pub struct PreparedWrite {
+    pub(crate) shard: ShardId,
+    pub(crate) write: Arc<TransactionalWrite>,
+}
+
+impl PreparedWrite {
+    /// The partition may have moved meanwhile, to a shard that would get no marker.
+    pub(crate) fn for_shard(self, shard: ShardId) -> Result<Arc<TransactionalWrite>, Failure> {
+        let fits = self.shard == shard || mutants::planted!("write-follows-partition");
+        if fits { Ok(self.write) } else { Err(not_open()) }
+    }
 }
 
 /// The acknowledgement of a batch that is durable on a quorum.

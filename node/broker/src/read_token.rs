@@ -8,6 +8,7 @@ use waymark_proto::ids::{ShardId, TopicPartition};
 
 use super::BrokerCore;
 use super::logs::Freshness;
+use super::refusal::not_open;
 
 /// The first byte of every token. A token of another version, or an empty token from an older node,
 /// forces a linearizable read.
@@ -38,20 +39,15 @@ impl ReadToken {
     }
 }
 
-/// Returns whether `applied` covers all tokens of the shard. Returns `false` if no token belongs to
-/// the shard, because the other tokens prove nothing about it.
+/// Returns whether `applied` covers all tokens. One of another shard is never covered, because the
+/// partition may have moved there.
 fn holds(tokens: &[Bytes], shard: ShardId, applied: Option<u64>) -> bool {
-    let mut here = false;
-    for token in tokens {
-        let Some(token) = ReadToken::decode(token) else { return false };
-        if token.shard == shard {
-            here = true;
-            if Some(token.index) > applied && !mutants::planted!("token-unread") {
-                return false;
-            }
-        }
-    }
-    here
+    let is_covered = |token: ReadToken| match token.shard == shard {
+        true => Some(token.index) <= applied || mutants::planted!("token-unread"),
+        false => mutants::planted!("other-shard-s-token-ignored"),
+    };
+    !tokens.is_empty()
+        && tokens.iter().all(|token| ReadToken::decode(token).is_some_and(is_covered))
 }
 
 impl BrokerCore {
@@ -74,7 +70,9 @@ impl BrokerCore {
         if holds(tokens, shard.id(), shard.applied_index()) {
             return Ok(());
         }
-        self.confirm_leader(&shard).await
+        self.confirm_leader(&shard).await?;
+        // The barrier confirms only the shard.
+        shard.read(|state| state.partition(at).map(drop)).ok_or_else(not_open)
     }
 }
 
@@ -90,7 +88,7 @@ mod tests {
 
     /// Returns whether a token at index 12 is covered at the applied indexes none, 11 and 12.
     fn new_enough() -> [bool; 3] {
-        let tokens = [token(3, 10), token(4, 99), token(3, 12)];
+        let tokens = [token(3, 10), token(3, 12)];
         [None, Some(11), Some(12)].map(|applied| holds(&tokens, ShardId(3), applied))
     }
 
@@ -103,6 +101,13 @@ mod tests {
     fn a_token_that_is_not_heeded_is_caught() {
         let _planted = mutants::plant("token-unread");
         assert_ne!(new_enough(), [false, false, true]);
+    }
+
+    #[test]
+    fn a_token_of_another_shard_forces_a_barrier() {
+        mutants::holds_unless("other-shard-s-token-ignored", || {
+            !holds(&[token(3, 10), token(4, 99)], ShardId(3), Some(12))
+        });
     }
 
     #[test]

@@ -88,6 +88,7 @@ impl Broker {
         }
         let probe = core.check_or_probe(&mut batch, &header, writer)?;
         let Append { at, deadline, expected_base_offset, sequence_rule, transaction, .. } = batch;
+        let transaction = transaction.map(|prepared| prepared.for_shard(shard.id())).transpose()?;
         let length = batch.batch.len();
         core.admit(length)?;
         // Only now, so that an overloaded node decompresses nothing in vain.
@@ -164,7 +165,7 @@ impl Broker {
                 if let Some(start) = start {
                     start.invite_retry(&shard, &mut failure);
                 }
-                invite_retry_after_move(&shard, sequence_rule, &mut failure);
+                invite_retry_after_move(&core, &shard, sequence_rule, &mut failure);
                 core.stats.not_produced(&failure);
                 failure
             })

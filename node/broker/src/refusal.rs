@@ -24,9 +24,9 @@ pub(super) fn no_leader(why: impl Into<String>) -> Failure {
     failure
 }
 
-/// Returns the failure for a partition that is in the catalog but not yet open in its shard.
+/// Returns the failure for a partition that its shard has not opened yet, or that is moving.
 pub(super) fn not_open() -> Failure {
-    no_leader("the partition is not open yet")
+    no_leader("the partition is not open yet, or is moving")
 }
 
 /// Returns the failure of a leader that has had no quorum contact for an election timeout, and may
@@ -47,6 +47,7 @@ pub(super) fn too_large(largest: i32) -> Failure {
 pub(super) fn refused(refusal: &Refusal) -> Failure {
     let code = match refusal {
         Refusal::NoPartition(_) => FailureCode::PartitionNotFound,
+        Refusal::Moving(_) => return no_leader("the partition is moving to another shard"),
         Refusal::NoTopic(_) => FailureCode::TopicNotFound,
         Refusal::TopicExists(_) => FailureCode::TopicExists,
         Refusal::VersionMismatch { .. }
@@ -86,7 +87,10 @@ pub(super) fn refused(refusal: &Refusal) -> Failure {
         Refusal::Transaction(refusal) => transaction_code(*refusal),
         Refusal::Misplaced(_) => FailureCode::Internal,
     };
-    let mut failure = failure(code, words(refusal));
+    with_details(failure(code, words(refusal)), refusal)
+}
+
+fn with_details(mut failure: Failure, refusal: &Refusal) -> Failure {
     match refusal {
         Refusal::VersionMismatch { actual } => failure.actual = i64::try_from(*actual).ok(),
         Refusal::ConditionFailed { actual } => failure.actual = *actual,
@@ -179,6 +183,7 @@ mod tests {
         let all = vec![
             Refusal::NoTopic(TopicId([1; 16])),
             Refusal::NoPartition(TopicPartition::default()),
+            Refusal::Moving(TopicPartition::default()),
             Refusal::TopicExists("orders".to_owned()),
             Refusal::VersionMismatch { actual: 4 },
             Refusal::NoPool(3),
@@ -225,6 +230,7 @@ mod tests {
     fn stands_here(refusal: &Refusal) {
         match refusal {
             Refusal::NoPartition(_)
+            | Refusal::Moving(_)
             | Refusal::NoTopic(_)
             | Refusal::TopicExists(_)
             | Refusal::VersionMismatch { .. }

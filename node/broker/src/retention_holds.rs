@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use waymark_node_consensus::Shard;
 use waymark_node_state::catalog::TopicPhase;
-use waymark_node_state::{Catalog, Command, Hold, Reply};
+use waymark_node_state::{Catalog, Command, Hold, Refusal, Reply};
 use waymark_proto::ids::{PartitionId, ShardId, TopicId, TopicPartition};
 
 use super::BrokerCore;
@@ -207,14 +207,33 @@ impl BrokerCore {
     /// Proposes floors to their partitions' shards concurrently. Returns the reported log starts.
     async fn set_holds(
         &self,
-        holds: Vec<Hold>,
+        mut holds: Vec<Hold>,
         lower: bool,
         deadline: Instant,
     ) -> BTreeMap<TopicPartition, i64> {
+        let mut starts = BTreeMap::new();
+        loop {
+            let answers = self.propose_holds(&holds, lower, deadline).await;
+            let is_moving = |at| matches!(answers.get(&at), Some(Err(Refusal::Moving(_))));
+            holds.retain(|hold| is_moving(hold.at));
+            starts.extend(answers.into_iter().filter_map(|(at, start)| Some((at, start.ok()?))));
+            // A raise that is left out only keeps records for longer.
+            if holds.is_empty() || !lower || !self.pause_for_move(deadline).await {
+                return starts;
+            }
+        }
+    }
+
+    async fn propose_holds(
+        &self,
+        holds: &[Hold],
+        lower: bool,
+        deadline: Instant,
+    ) -> BTreeMap<TopicPartition, Result<i64, Refusal>> {
         let mut by_shard: BTreeMap<ShardId, Vec<Hold>> = BTreeMap::new();
         for hold in holds {
             if let Ok(shard) = self.shard_of(hold.at) {
-                by_shard.entry(shard).or_default().push(hold);
+                by_shard.entry(shard).or_default().push(hold.clone());
             }
         }
         let entries = by_shard.iter().flat_map(|(shard, holds)| {
@@ -231,7 +250,7 @@ impl BrokerCore {
         holds: &[Hold],
         lower: bool,
         deadline: Instant,
-    ) -> Vec<(TopicPartition, i64)> {
+    ) -> Vec<(TopicPartition, Result<i64, Refusal>)> {
         // These floors are unknown until the shard responds.
         holds.iter().for_each(|hold| self.holds.record(hold, None));
         let command = Command::SetHolds { items: holds.to_vec(), lower };
@@ -247,11 +266,11 @@ impl BrokerCore {
         };
         let mut reported = Vec::new();
         for (hold, start) in holds.iter().zip(starts) {
-            // A refusal means that the shard does not yet know the partition or the group's hold.
-            if let Ok(start) = start {
+            // A refusal means that the shard lacks the partition, or does not know the hold yet.
+            if start.is_ok() {
                 self.holds.record(hold, Some(hold.floor));
-                reported.push((hold.at, start));
             }
+            reported.push((hold.at, start));
         }
         reported
     }

@@ -114,6 +114,16 @@ impl BrokerCore {
         .then_some(replica)
     }
 
+    /// Pauses after a shard has said that a partition is moving, and returns whether there is time
+    /// to try again. The local catalog then names the newest shard.
+    pub(super) async fn pause_for_move(&self, deadline: Instant) -> bool {
+        if Instant::now() + 2 * POLL_INTERVAL >= deadline || mutants::planted!("moving-is-final") {
+            return false;
+        }
+        sleep(POLL_INTERVAL).await;
+        self.catalog_barrier(deadline).await.is_ok()
+    }
+
     /// Returns the local replicas that lead their shards.
     pub(super) fn led_shards(&self) -> impl Iterator<Item = Shard> {
         self.consensus.shards().into_iter().filter(|shard| shard.leadership().ready)

@@ -12,6 +12,8 @@ use waymark_node_state::{ProducerStatus, SequenceRule};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
+use crate::BrokerCore;
+
 /// An idle client learns of a move only from its next refusal, or when its metadata expires.
 const MOVE_UNNOTICED: Duration = Duration::from_secs(600);
 /// How long after a move even a retry may be ahead of a batch that the old leader has refused.
@@ -24,13 +26,20 @@ fn is_gap(failure: &Failure) -> bool {
 /// Tells the listener, by a delay for the retry, if a planned move may have caused a gap.
 /// librdkafka can send a batch to the new leader before it has taken back the one that the old
 /// leader refused. A retry restores the order, whereas a sequence error fails its transaction.
-pub(super) fn invite_retry_after_move(shard: &Shard, rule: SequenceRule, failure: &mut Failure) {
+pub(super) fn invite_retry_after_move(
+    core: &BrokerCore,
+    shard: &Shard,
+    rule: SequenceRule,
+    failure: &mut Failure,
+) {
     let time = match rule {
         SequenceRule::Strict => return,
         SequenceRule::Resume => MOVE_UNNOTICED,
         SequenceRule::ResumeOrStart => MOVE_UNSETTLED,
     };
-    if is_gap(failure) && shard.has_moved_within(time) {
+    let has_moved =
+        || shard.has_moved_within(time) || core.notifier.has_resumed_within(shard.id(), time);
+    if is_gap(failure) && has_moved() {
         failure.retry_after_ms = 1;
     }
 }

@@ -102,12 +102,15 @@ section! {
         replication: u32 = 3, between(1, 7);
         /// Default number of partitions of a topic. Partitions can be added but never removed.
         partitions: u32 = 1, between(1, 100_000);
-        /// Bytes per second that a move of a replica copies, on top of what its shard is written.
+        /// Bytes per second that a move of a replica or a partition copies, on top of new records.
         /// `waymark cluster balance --rate` overrides it. Repairs use `network.pull_rate`.
         balance_rate: Size = Size::mib(32), between(Size::kib(64), Size::gib(64));
         /// How long a new node must keep up with the catalog before it gets replicas, and how long
         /// all replicas must be in sync before the automatic balance begins a move.
         settle_time: Duration = secs(10), between(ms(100), secs(86_400));
+        /// How long the move of a partition may keep new transactions out of it, while it waits for
+        /// the open ones to end. After that it lets them in, and tries again later.
+        move_pause: Duration = secs(3), between(ms(100), secs(600));
         /// The cluster removes a node that has been silent for so long, if the others can hold its
         /// replicas. 0 never does.
         replace_after: Duration = secs(0), between(secs(0), secs(365 * 86_400));

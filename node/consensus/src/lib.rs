@@ -50,9 +50,9 @@ pub use network::{
     BucketFault, BucketProbe, BucketReport, BucketStep, CatchUpProgress, CompactionStatus,
     DiskSpace, DiskSpaceOptions, EraseRequest, ErasedShard, FROM_HEADER, HealthIssue,
     HeartbeatInfo, LedShard, MOST_POSITIONS, MOST_SHARE_STATUSES, NetworkOptions, NodeInfo,
-    NodeReport, Note, OffsetStatus, PartitionStatus, PeerError, RemovalForecast, ReplicaStatus,
-    ReplicaStatusRequest, ReplicaUsage, ShareCounts, ShareLocks, ShareMemberCall, ShareMemberStep,
-    ShareStatus, SpaceLevel, StatusRequest, TierStatus,
+    NodeReport, Note, OffsetStatus, PartitionMoveReport, PartitionStatus, PeerError,
+    RemovalForecast, ReplicaStatus, ReplicaStatusRequest, ReplicaUsage, ShareCounts, ShareLocks,
+    ShareMemberCall, ShareMemberStep, ShareStatus, SpaceLevel, StatusRequest, TierStatus,
 };
 use node::context::NodeContext;
 pub use node::context::{Consensus, ConsensusParts};

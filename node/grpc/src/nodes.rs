@@ -28,6 +28,7 @@ impl NodeService for Api {
     ) -> Result<Response<v1::ClusterLayout>, Status> {
         let (call, request) = CallContext::split(request);
         request.remove.iter().try_for_each(|it| bounded(it.nodes.len()))?;
+        request.move_partition.iter().try_for_each(|placement| bounded(placement.nodes.len()))?;
         let operation = ConfigOperation { validate_only: request.dry_run, deadline: call.deadline };
         let changed =
             self.admin().change_cluster(change(request).map_err(whole_call)?, operation).await;

@@ -72,6 +72,7 @@ impl KafkaService {
         });
         let mut described =
             Vec::from_iter(described.chain(described_defaults(defaults, documented)));
+        described.extend(self.throttle_settings());
         described.sort_by(|one, other| one.name.cmp(&other.name));
         described
     }

@@ -29,6 +29,7 @@ use super::config_values::{
 use super::default_configs::described_defaults;
 use super::error_codes::{Family, code_of, message_of, outcome_of};
 use super::metadata::legal_name;
+use super::replication_throttle::are_throttles;
 use super::turns::in_turns;
 
 fn not_of_a_topic() -> Failure {
@@ -134,6 +135,11 @@ impl KafkaService {
                 let name = &resource.resource_name;
                 if resource.resource_type == GROUP {
                     return self.change_group(name, changes?, false, request.validate_only).await;
+                }
+                if let (NODE, Ok(changes)) = (resource.resource_type, &changes)
+                    && are_throttles(changes)
+                {
+                    return self.change_throttle(changes, request.validate_only).await;
                 }
                 if is_default_broker(resource.resource_type, name) {
                     return self.change_defaults(changes?, false, request.validate_only).await;

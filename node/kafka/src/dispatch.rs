@@ -288,6 +288,7 @@ impl KafkaService {
             ApiKey::IncrementalAlterConfigs => answered!(set_configs),
             ApiKey::DescribeCluster => answered!(describe_cluster),
             ApiKey::DescribeLogDirs => answered!(describe_log_dirs),
+            ApiKey::AlterReplicaLogDirs => answered!(alter_log_dirs),
             ApiKey::CreateAcls => answered!(create_acls),
             ApiKey::DeleteAcls => answered!(delete_acls),
             ApiKey::DescribeAcls => answered!(describe_acls),

@@ -20,7 +20,7 @@
 //! | `metadata`, `describe_topic_partitions` | partition leaders, in full or paginated |
 //! | `metadata_cache` | the encoded Metadata response for all topics |
 //! | `topics`, `replica_lists` | creating, growing and deleting topics |
-//! | `elect_leaders`, `reassignments` | preferred leader elections; replicas that move |
+//! | `elect_leaders`, `reassignments`, `replication_throttle` | preferred leader elections; partitions that move, and their rate |
 //! | `groups`, `join_group`, `consumer_group_heartbeat` | members of the classic and of the newer protocol |
 //! | `client_assigned`, `issued_ids` | members that assign themselves; the ids of new members |
 //! | `members`, `remembered_members` | rules shared by both protocols; in-memory state of active members |
@@ -94,6 +94,7 @@ mod quorum;
 mod reassignments;
 mod remembered_members;
 mod replica_lists;
+mod replication_throttle;
 mod response;
 mod sasl;
 mod share;

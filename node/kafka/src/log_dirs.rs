@@ -1,11 +1,18 @@
 //! Reports each partition's size on this node's disk. Consoles add the sizes up by topic and node.
+//! A node has one directory, so a replica can only be asked to stay in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_protocol::messages::alter_replica_log_dirs_response::{
+    AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
+};
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
+use kafka_protocol::messages::{
+    AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, DescribeLogDirsRequest,
+    DescribeLogDirsResponse, TopicName,
+};
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant};
 use waymark_node_broker::access::Operation;
@@ -13,7 +20,7 @@ use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 
 use super::KafkaService;
-use super::error_codes::{Family, code_of};
+use super::error_codes::{Family, LOG_DIR_NOT_FOUND, NONE, code_of};
 
 /// The name reported for the node's only data directory. Clients are not shown its real path.
 pub(super) const FOLDER: &str = "data";
@@ -43,6 +50,33 @@ impl KafkaService {
             ]),
             Err(failure) => answer.with_error_code(code_of(&failure, Family::Topics)),
         }
+    }
+
+    /// The rollback file of `kafka-reassign-partitions` names the directory of each replica.
+    pub(super) async fn alter_log_dirs(
+        &self,
+        asked: AlterReplicaLogDirsRequest,
+        _: i16,
+    ) -> AlterReplicaLogDirsResponse {
+        let denial = self.for_cluster(Operation::Alter).err();
+        let results = asked.dirs.into_iter().flat_map(|directory| {
+            let code = match &denial {
+                Some(denial) => code_of(denial, Family::Topics),
+                None if &*directory.path == FOLDER => NONE,
+                None => LOG_DIR_NOT_FOUND,
+            };
+            directory.topics.into_iter().map(move |topic| {
+                let partitions = topic.partitions.into_iter().map(|index| {
+                    AlterReplicaLogDirPartitionResult::default()
+                        .with_partition_index(index)
+                        .with_error_code(code)
+                });
+                AlterReplicaLogDirTopicResult::default()
+                    .with_topic_name(topic.name)
+                    .with_partitions(partitions.collect())
+            })
+        });
+        AlterReplicaLogDirsResponse::default().with_results(results.collect())
     }
 
     async fn topics_on_disk(

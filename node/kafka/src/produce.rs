@@ -3,7 +3,6 @@
 //! response.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -18,9 +17,9 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant, timeout_at};
 use uuid::Uuid;
 use waymark_node_broker::access::Rate;
+use waymark_node_broker::logs::PreparedWrite;
 use waymark_node_broker::logs::{Append, AppendReceipt, Appending};
 use waymark_node_state::batch::BatchHeader;
-use waymark_node_state::transactions::TransactionalWrite;
 use waymark_proto::batch::Compression;
 use waymark_proto::batch::header::{
     CODEC_BITS, LENGTH_EXCLUDES, LOG_APPEND_TIME, MAGIC, TRANSACTIONAL, checksum, field, seal,
@@ -55,7 +54,7 @@ const BY_ID: i16 = 13;
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(500);
 
 /// What the transactional batches of a request need, by partition.
-type PreparedWrites = BTreeMap<TopicPartition, Result<Arc<TransactionalWrite>, Failure>>;
+type PreparedWrites = BTreeMap<TopicPartition, Result<PreparedWrite, Failure>>;
 
 /// One partition's batch, either submitted to the broker or refused.
 struct SubmittedBatch {
@@ -241,7 +240,7 @@ impl KafkaService {
             let write = writes.get(&append.at).ok_or_else(|| refusal(index, INVALID_REQUEST))?;
             let refused =
                 |failure| failed_as(Family::TransactionalProduce, index, failure, version);
-            append.transaction = Some(Arc::clone(write.as_ref().map_err(refused)?));
+            append.transaction = Some(write.as_ref().map_err(refused)?.clone());
         }
         if version < ZSTD && is_zstd(batch) {
             return Err(refusal(index, UNSUPPORTED_COMPRESSION_TYPE));

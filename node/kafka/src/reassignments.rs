@@ -1,5 +1,5 @@
-//! The calls of `kafka-reassign-partitions`. They show the cluster's own moves and start none,
-//! because the partitions of a shard move together.
+//! The calls of `kafka-reassign-partitions`. They move partitions, and also show the cluster's own
+//! moves of partitions and of replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,25 +16,35 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
+use tokio::time::Instant;
 use waymark_node_broker::access::Operation;
-use waymark_node_broker::admin::PartitionLocation;
-use waymark_proto::failure::Failure;
+use waymark_node_broker::admin::{PartitionLocation, TopicMoves};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::NodeId;
 
 use super::KafkaService;
+use super::config_values::WITHIN;
 use super::error_codes::{
-    INVALID_REPLICA_ASSIGNMENT, NO_REASSIGNMENT_IN_PROGRESS, NONE, UNKNOWN_TOPIC_OR_PARTITION,
-    outcome_of,
+    INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR, NO_REASSIGNMENT_IN_PROGRESS, NONE,
+    UNKNOWN_TOPIC_OR_PARTITION, outcome_of,
 };
 use super::metadata::broker;
 use super::turns::in_turns;
 
-const NO_PLACEMENT: &str = "partitions share their replicas, and the cluster places them: use \
-    `waymark cluster balance`, `remove` or `replication`";
-const NO_CANCELLING: &str = "partitions move together: find the move with `waymark cluster moves`, \
-    and use `waymark cluster cancel`";
+const NO_CANCELLING: &str = "the partition's whole shard moves: find the move with \
+    `waymark cluster moves`, and use `waymark cluster cancel`";
+
+/// An error code and its message.
+type Verdict = (i16, Option<StrBytes>);
+
+fn refusal(code: i16, why: &'static str) -> Verdict {
+    (code, Some(StrBytes::from_static_str(why)))
+}
 
 fn is_moving(location: &PartitionLocation) -> bool {
-    !location.adding.is_empty() || !location.removing.is_empty()
+    [&location.adding, &location.removing, &location.moving_to]
+        .iter()
+        .any(|nodes| !nodes.is_empty())
 }
 
 impl KafkaService {
@@ -81,9 +91,22 @@ impl KafkaService {
         Ok(moving.collect())
     }
 
+    /// As in Kafka, the replicas are those of the target in their order, and then the others.
     fn reassignment(&self, location: PartitionLocation) -> OngoingPartitionReassignment {
-        OngoingPartitionReassignment::default()
-            .with_partition_index(location.partition.0)
+        let answer =
+            OngoingPartitionReassignment::default().with_partition_index(location.partition.0);
+        if !location.moving_to.is_empty() {
+            let wanted = Vec::from_iter(location.moving_to.iter().copied().map(broker));
+            let present = self.partition(location).replica_nodes;
+            let without = |all: &[BrokerId], others: &[BrokerId]| {
+                Vec::from_iter(all.iter().copied().filter(|node| !others.contains(node)))
+            };
+            return answer
+                .with_adding_replicas(without(&wanted, &present))
+                .with_removing_replicas(without(&present, &wanted))
+                .with_replicas([without(&wanted, &[]), without(&present, &wanted)].concat());
+        }
+        answer
             .with_adding_replicas(location.adding.iter().copied().map(broker).collect())
             .with_removing_replicas(location.removing.iter().copied().map(broker).collect())
             .with_replicas(self.partition(location).replica_nodes)
@@ -101,24 +124,20 @@ impl KafkaService {
             .with_error_code(code)
             .with_error_message(why);
         let Ok(allowed) = allowed else { return answer };
-        let topics = asked.topics.into_iter().map(|topic| allowed.check_assignments(topic));
+        let may_resize = asked.allow_replication_factor_change;
+        let topics = asked.topics.into_iter().map(|topic| allowed.reassign(topic, may_resize));
         answer.with_responses(in_turns(topics).await)
     }
 
-    async fn check_assignments(&self, topic: ReassignableTopic) -> ReassignableTopicResponse {
-        let indexes: Vec<i32> = topic.partitions.iter().map(|it| it.partition_index).collect();
-        let known = self.names.topic_with(&self.guard, &topic.name, &indexes).await;
-        let locations = known.map(|known| self.admin().locations(known.id));
-        let partitions = topic.partitions.iter().map(|asked| {
-            let (code, why) = match &locations {
-                Ok(all) => {
-                    let found =
-                        usize::try_from(asked.partition_index).ok().and_then(|at| all.get(at));
-                    let (code, why) = self.check_assignment(found, asked.replicas.as_deref());
-                    (code, why.map(StrBytes::from_static_str))
-                }
-                Err(_) => outcome_of(&locations),
-            };
+    async fn reassign(
+        &self,
+        topic: ReassignableTopic,
+        may_resize: bool,
+    ) -> ReassignableTopicResponse {
+        let verdicts = self.verdicts_on(&topic, may_resize).await;
+        let partitions = topic.partitions.iter().enumerate().map(|(position, asked)| {
+            let own = verdicts.as_ref().ok().and_then(|all| all.get(position).cloned());
+            let (code, why) = own.unwrap_or_else(|| outcome_of(&verdicts));
             ReassignablePartitionResponse::default()
                 .with_partition_index(asked.partition_index)
                 .with_error_code(code)
@@ -129,23 +148,70 @@ impl KafkaService {
             .with_name(topic.name)
     }
 
-    /// Accepts the replicas that a partition has, or is moving to. Their order counts, because the
-    /// first is the preferred leader. A missing list asks to cancel a move.
-    fn check_assignment(
+    async fn verdicts_on(
+        &self,
+        topic: &ReassignableTopic,
+        may_resize: bool,
+    ) -> Result<Vec<Verdict>, Failure> {
+        let indexes: Vec<i32> =
+            topic.partitions.iter().map(|asked| asked.partition_index).collect();
+        let known = self.names.topic_with(&self.guard, &topic.name, &indexes).await?;
+        let deadline = Instant::now() + WITHIN;
+        self.admin().newest_catalog(deadline).await?;
+        let locations = self.admin().locations(known.id);
+        let wishes = Vec::from_iter(topic.partitions.iter().map(|asked| {
+            let found =
+                usize::try_from(asked.partition_index).ok().and_then(|at| locations.get(at));
+            self.wish_for(found, asked.replicas.as_deref(), may_resize)
+        }));
+        let asked = Vec::from_iter(wishes.iter().flatten().cloned());
+        let mut outcomes = match asked.is_empty() {
+            true => Vec::new().into_iter(),
+            false => self.admin().reassign(&topic.name, asked, deadline).await?.into_iter(),
+        };
+        let verdict = |wish: Result<_, Verdict>| match wish.map(|_| outcomes.next()) {
+            Err(verdict) => verdict,
+            Ok(Some(Err(failure))) if failure.code == FailureCode::InvalidArgument => {
+                (INVALID_REPLICA_ASSIGNMENT, Some(StrBytes::from_string(failure.message.clone())))
+            }
+            Ok(outcome) => outcome_of(&outcome.unwrap_or(Ok(()))),
+        };
+        Ok(wishes.into_iter().map(verdict).collect())
+    }
+
+    /// Returns what to ask of the broker, or else the answer. The order of a list counts, because
+    /// its first node is the preferred leader. A missing list asks to cancel a move.
+    fn wish_for(
         &self,
         location: Option<&PartitionLocation>,
         wanted: Option<&[BrokerId]>,
-    ) -> (i16, Option<&'static str>) {
-        let Some(location) = location else {
-            return (UNKNOWN_TOPIC_OR_PARTITION, Some("the topic has no such partition"));
+        may_resize: bool,
+    ) -> Result<TopicMoves, Verdict> {
+        let location = location
+            .ok_or(refusal(UNKNOWN_TOPIC_OR_PARTITION, "the topic has no such partition"))?;
+        let partition = location.partition.0;
+        let Some(wanted) = wanted else {
+            return match location.moving_to.is_empty() {
+                false => Ok(TopicMoves::Cancel(Some(partition))),
+                true if is_moving(location) => {
+                    Err(refusal(INVALID_REPLICA_ASSIGNMENT, NO_CANCELLING))
+                }
+                true => Err(refusal(NO_REASSIGNMENT_IN_PROGRESS, "the partition is not moving")),
+            };
         };
         let now = self.reassignment(location.clone());
         let target = now.replicas.iter().filter(|node| !now.removing_replicas.contains(node));
-        match wanted {
-            Some(wanted) if target.eq(wanted) => (NONE, None),
-            Some(_) => (INVALID_REPLICA_ASSIGNMENT, Some(NO_PLACEMENT)),
-            None if is_moving(location) => (INVALID_REPLICA_ASSIGNMENT, Some(NO_CANCELLING)),
-            None => (NO_REASSIGNMENT_IN_PROGRESS, Some("the partition is not moving")),
+        if target.clone().eq(wanted) {
+            return Err((NONE, None));
         }
+        if !may_resize && target.count() != wanted.len() {
+            let why = "the list has another length, and the request forbids that";
+            return Err(refusal(INVALID_REPLICATION_FACTOR, why));
+        }
+        let nodes = wanted.iter().map(|node| u32::try_from(node.0).ok().map(NodeId));
+        let nodes = nodes.collect::<Option<_>>();
+        let nodes =
+            nodes.ok_or(refusal(INVALID_REPLICA_ASSIGNMENT, "no node has a negative id"))?;
+        Ok(TopicMoves::Place { partition, nodes })
     }
 }

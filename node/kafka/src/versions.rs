@@ -35,7 +35,7 @@ const fn served(key: ApiKey, least: i16, most: i16) -> Served {
 
 /// Clients infer features from this list. Produce is advertised from version 0, although versions
 /// below 3 are refused, because librdkafka up to 2.11 otherwise disables compression.
-const TABLE: [Served; 58] = [
+const TABLE: [Served; 59] = [
     served(ApiKey::Produce, 0, 13),
     served(ApiKey::Fetch, 4, 16),
     served(ApiKey::ListOffsets, 1, 11),
@@ -78,6 +78,7 @@ const TABLE: [Served; 58] = [
     served(ApiKey::DescribeUserScramCredentials, 0, 0),
     served(ApiKey::AlterUserScramCredentials, 0, 0),
     served(ApiKey::DescribeCluster, 0, 2),
+    served(ApiKey::AlterReplicaLogDirs, 1, 2),
     served(ApiKey::DescribeLogDirs, 1, 4),
     served(ApiKey::DescribeProducers, 0, 0),
     served(ApiKey::DescribeTransactions, 0, 0),

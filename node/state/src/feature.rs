@@ -67,11 +67,13 @@ pub enum Feature {
     SchemaContracts,
     /// Two clusters form a pair, and a mirror copies queues and reports what it cannot copy (S38).
     Standby,
+    /// Partitions move between shards (S39).
+    PartitionMoves,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -100,6 +102,7 @@ impl Feature {
         Self::TopicDefaults,
         Self::SchemaContracts,
         Self::Standby,
+        Self::PartitionMoves,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -134,6 +137,7 @@ impl Feature {
             Self::TopicDefaults => "topic-defaults",
             Self::SchemaContracts => "schema-contracts",
             Self::Standby => "standby",
+            Self::PartitionMoves => "partition-moves",
         }
     }
 
@@ -187,6 +191,9 @@ impl Feature {
             Self::TopicDefaults => "one setting, such as retention, may hold for all topics",
             Self::SchemaContracts => "a schema may have metadata and rules",
             Self::Standby => "a second cluster may take over, with queues, schemas and rights",
+            Self::PartitionMoves => {
+                "topics spread over new nodes, and partitions can be reassigned"
+            }
         }
     }
 

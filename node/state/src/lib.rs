@@ -18,6 +18,7 @@
 //! | `transactions`, `transactional_writes`, `pending_offsets` | transactions, their records and their offsets |
 //! | `share` | which records share groups have finished |
 //! | `mirror` | imports of another cluster's batches and offsets |
+//! | `moves` | partitions that leave this shard or arrive in it |
 //! | `standby` | a cluster's role in its pair, and the reports of mirrors |
 //! | `retention_holds` | the floors at which groups hold back retention |
 //! | `deleted` | topics that are gone, so that a late command does not bring them back |
@@ -41,6 +42,7 @@ mod leader;
 mod log_start;
 pub mod majority;
 pub mod mirror;
+pub mod moves;
 mod needed_features;
 pub mod offsets;
 pub mod partition;

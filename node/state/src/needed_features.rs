@@ -9,6 +9,7 @@ use super::schemas::{SchemaChange, SchemaEntry};
 use super::share::{ShareChange, ShareEntry};
 use super::tiering::TieringStep;
 use super::topic_config::KeySet;
+use super::transactions::{CoordinatorEntry, CoordinatorStep, TransactionEntry};
 
 impl Command {
     /// Returns the feature that must be active before a node writes this command, if any. No match
@@ -46,6 +47,11 @@ impl Command {
             }
             Self::ForgetTransactionalIds { .. } => return Some(Feature::SelectiveIdExpiry),
             Self::SkipLostValues { .. } => return Some(Feature::RecoveryRaisesCounters),
+            Self::PartitionMove(_)
+            | Self::Transaction(TransactionEntry::Coordinator(CoordinatorEntry {
+                step: CoordinatorStep::AddShards { .. },
+                ..
+            })) => return Some(Feature::PartitionMoves),
             Self::Transaction(_) => return Some(Feature::Transactions),
             Self::Produce(it) if it.has_transactions() => return Some(Feature::Transactions),
             Self::Produce(produce) => produce.resumes(),
@@ -159,6 +165,7 @@ impl CatalogCommand {
             Self::AlterGroup { .. } => return Some(Feature::ShareGroups),
             Self::AlterTopicDefaults { .. } => return Some(Feature::TopicDefaults),
             Self::Standby(_) => return Some(Feature::Standby),
+            Self::PartitionMove(_) => return Some(Feature::PartitionMoves),
             Self::ClaimBucket { .. } => return Some(Feature::TieredStorage),
             Self::AuditTopic(_) => return Some(Feature::Teams),
             Self::Audited(record, inner) if !record.whole_change.is_empty() => {

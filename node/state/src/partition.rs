@@ -44,6 +44,8 @@ pub struct Partition {
     /// Leader epoch = leaders seen by the shard − this; fixed while the partition lives here.
     pub(crate) epoch_base: i64,
     pub(crate) segment: OpenSegment,
+    /// Of the segments that it appends: the index of the entry that received it, or else 0.
+    pub(crate) generation: u64,
     /// Epochs with retained records, oldest first; both fields increase.
     pub(crate) epochs: Vec<EpochStart>,
     /// The largest record timestamp so far; informational only (S18).
@@ -91,6 +93,8 @@ pub struct PartitionView<'a> {
     pub remote: Option<&'a RemoteLog>,
     /// The first offset that is not offloaded, and at least the log start.
     pub local_start: i64,
+    /// Differs after each move to this shard, and is 0 before the first.
+    pub generation: u64,
     /// Its settings.
     pub settings: &'a PartitionSettings,
 }
@@ -126,6 +130,7 @@ impl Partition {
             next_offset: 0,
             epoch_base: leaders_seen,
             segment: OpenSegment::default(),
+            generation: 0,
             epochs: Vec::new(),
             max_timestamp: 0,
             producers: BTreeMap::new(),
@@ -328,6 +333,7 @@ impl Partition {
             index: entry.index,
             term: entry.term,
             starts_segment,
+            generation: self.generation,
             stamp: stamp(batch, base_offset, receipt.leader_epoch),
             body: batch.slice(STAMP_LEN..),
             payload_at: None,
@@ -364,6 +370,7 @@ impl Partition {
             compaction: self.compaction.as_deref(),
             remote: self.remote.as_deref(),
             local_start: self.local_start(),
+            generation: self.generation,
             settings: &self.settings,
         }
     }

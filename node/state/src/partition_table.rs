@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 
 use super::command::{LogStartRise, PartitionSettings, ProduceItem};
 use super::compaction::{CompactionStep, StepAt};
+use super::moves::MoveRecords;
 use super::partition::{AppendAt, Partition};
 use super::reply::{Effect, Receipt, Refusal};
 use super::retention_holds::Hold;
@@ -18,6 +20,8 @@ pub(super) const EXPIRED_PRODUCERS: usize = 10_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Partitions {
     pub(super) by_id: BTreeMap<TopicPartition, Partition>,
+    /// The partitions that have moved from or to here, with the copies that are not open.
+    pub(super) moves: MoveRecords,
     /// Partitions whose row changed since the last drain.
     pub(super) dirty: BTreeSet<TopicPartition>,
     /// Producers whose row changed since the last drain.
@@ -38,7 +42,7 @@ impl Partitions {
         effects: &mut Vec<Effect>,
     ) -> Result<Receipt, Refusal> {
         let at = item.at;
-        let partition = self.by_id.get_mut(&at).ok_or(Refusal::NoPartition(at))?;
+        let partition = self.by_id.get_mut(&at).ok_or_else(|| self.moves.missing(at))?;
         let appended = partition.append(item, entry)?;
         if let Some(batch) = appended.stored {
             effects.push(Effect::Append(batch));
@@ -53,16 +57,45 @@ impl Partitions {
 
     /// Opens a partition. An already open partition adopts newer settings, so that one step handles
     /// both creating and altering.
-    pub(super) fn open(&mut self, at: TopicPartition, new: &Partition) -> Option<Effect> {
+    pub(super) fn open(
+        &mut self,
+        at: TopicPartition,
+        new: &Partition,
+    ) -> Result<Option<Effect>, Refusal> {
         if at.partition.0 < 0 {
-            return None;
+            return Ok(None);
         }
         if self.by_id.contains_key(&at) {
-            return self.take_settings(at, &new.settings);
+            return Ok(self.take_settings(at, &new.settings));
         }
-        self.by_id.insert(at, new.clone());
+        if self.moves.phase(at).is_some() && !mutants::planted!("moved-partition-reopens") {
+            return Err(Refusal::Moving(at));
+        }
+        self.insert(at, new.clone());
+        Ok(Some(Effect::Opened(at)))
+    }
+
+    pub(super) fn insert(&mut self, at: TopicPartition, partition: Partition) {
+        self.active_producers += self.mark_rows(at, &partition);
+        self.by_id.insert(at, partition);
+    }
+
+    pub(super) fn remove(&mut self, at: TopicPartition) -> Option<Partition> {
+        let partition = self.by_id.remove(&at)?;
+        self.active_producers -= self.mark_rows(at, &partition);
+        Some(partition)
+    }
+
+    /// Marks all rows of a partition as changed, and returns its number of active producers.
+    fn mark_rows(&mut self, at: TopicPartition, partition: &Partition) -> usize {
         self.dirty.insert(at);
-        Some(Effect::Opened(at))
+        self.dirty_producers.extend(partition.producers.keys().map(|id| (at, *id)));
+        if let Some(remote) = &partition.remote {
+            let bases = remote.bundles.iter().map(|bundle| bundle.base_offset);
+            let bases = bases.chain(remote.dirty.iter().copied());
+            self.dirty_bundles.extend(bases.map(|base| (at, base)));
+        }
+        partition.producers.values().filter(|producer| !producer.expired).count()
     }
 
     pub(super) fn alter(&mut self, topic: TopicId, settings: &PartitionSettings) -> Vec<Effect> {
@@ -92,16 +125,12 @@ impl Partitions {
 
     pub(super) fn close(&mut self, topic: TopicId, effects: &mut Vec<Effect>) {
         for at in self.of_topic(topic) {
-            let Some(partition) = self.by_id.remove(&at) else { continue };
-            self.dirty.insert(at);
-            self.dirty_producers.extend(partition.producers.keys().map(|id| (at, *id)));
-            let active = partition.producers.values().filter(|producer| !producer.expired);
-            self.active_producers -= active.count();
-            if let Some(remote) = partition.remote {
-                let bases = remote.bundles.iter().map(|bundle| bundle.base_offset);
-                self.dirty_bundles.extend(bases.chain(remote.dirty).map(|base| (at, base)));
-            }
-            effects.push(Effect::Closed(at));
+            effects.extend(self.remove(at).map(|_| Effect::Closed(at)));
+        }
+        let moved = self.moves.by_partition.range(topic_range(topic)).map(|(at, _)| *at);
+        for at in Vec::from_iter(moved) {
+            let hidden = self.moves.set(at, None).and_then(|record| record.log);
+            effects.extend(hidden.map(|_| Effect::Closed(at)));
         }
     }
 
@@ -110,7 +139,7 @@ impl Partitions {
         LogStartRise { at, to, floor_seen }: LogStartRise,
         effects: &mut Vec<Effect>,
     ) -> Result<i64, Refusal> {
-        let partition = self.by_id.get_mut(&at).ok_or(Refusal::NoPartition(at))?;
+        let partition = self.by_id.get_mut(&at).ok_or_else(|| self.moves.missing(at))?;
         let before = partition.log_start;
         if !partition.still_held_from(floor_seen) {
             return Ok(before);
@@ -125,7 +154,7 @@ impl Partitions {
 
     /// Sets a group's floor. Returns the partition's log start, which a reset needs.
     pub(super) fn set_floor(&mut self, hold: &Hold, lower: bool) -> Result<i64, Refusal> {
-        let partition = self.by_id.get_mut(&hold.at).ok_or(Refusal::NoPartition(hold.at))?;
+        let partition = self.by_id.get_mut(&hold.at).ok_or_else(|| self.moves.missing(hold.at))?;
         if partition.set_floor(hold, lower)? {
             self.dirty.insert(hold.at);
         }
@@ -138,14 +167,20 @@ impl Partitions {
         entry: StepAt,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
-        let partition = self.by_id.get_mut(&entry.at).ok_or(Refusal::NoPartition(entry.at))?;
+        let partition =
+            self.by_id.get_mut(&entry.at).ok_or_else(|| self.moves.missing(entry.at))?;
+        if !mutants::planted!("leaving-partition-compacts") {
+            self.moves.check_staying(entry.at)?;
+        }
         effects.extend(partition.compact(step, entry)?);
         self.dirty.insert(entry.at);
         Ok(())
     }
 
     pub(super) fn change_tiers(&mut self, entry: &TieringEntry, index: u64) -> Result<(), Refusal> {
-        let partition = self.by_id.get_mut(&entry.at).ok_or(Refusal::NoPartition(entry.at))?;
+        let partition =
+            self.by_id.get_mut(&entry.at).ok_or_else(|| self.moves.missing(entry.at))?;
+        self.moves.check_staying(entry.at)?;
         partition.change_tiers(&entry.step, index)?;
         self.dirty.insert(entry.at);
         Ok(())

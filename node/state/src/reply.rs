@@ -73,6 +73,10 @@ pub enum Refusal {
     /// The partition does not live in this shard.
     #[error("partition {0} is not here")]
     NoPartition(TopicPartition),
+    /// The partition is on its way to or from this shard, or has left it. The caller retries in
+    /// the shard that the newest catalog names.
+    #[error("partition {0} is moving to another shard")]
+    Moving(TopicPartition),
     /// The topic does not exist.
     #[error("topic {0} does not exist")]
     NoTopic(TopicId),
@@ -268,6 +272,19 @@ pub enum Effect {
     Opened(TopicPartition),
     /// A partition was closed. Its files may be deleted after the next checkpoint (S7).
     Closed(TopicPartition),
+    /// Bytes for the segments of a copy that is arriving.
+    Copied(StampedBatch),
+    /// A partition was frozen. Its segments stay, but no client reads them here.
+    Hidden(TopicPartition),
+    /// A partition takes the writes again that its move has refused.
+    Resumed(TopicPartition),
+    /// A hidden copy was freed. The partition may return, with segments of another generation.
+    Dropped {
+        /// The partition.
+        at: TopicPartition,
+        /// The entry's index. Checkpoints of earlier cuts list the segments.
+        index: u64,
+    },
     /// A group changed in a way that its members must know of.
     GroupChanged(String),
     /// The catalog changed: wake its watchers.
@@ -295,6 +312,8 @@ pub struct StampedBatch {
     pub term: u64,
     /// The batch begins a new segment (its base offset names it).
     pub starts_segment: bool,
+    /// The generation of that segment: 0, unless the partition has moved here.
+    pub generation: u64,
     /// The first 21 bytes of the batch as stored: base offset, length, leader epoch, magic, CRC.
     pub stamp: [u8; 21],
     /// The batch from byte 21 on, a slice of the Raft entry.

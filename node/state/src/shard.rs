@@ -127,7 +127,7 @@ impl ShardState {
                 None => {
                     let mut applied = self.apply(at, decoded);
                     for effect in &mut applied.effects {
-                        if let Effect::Append(batch) = effect {
+                        if let Effect::Append(batch) | Effect::Copied(batch) = effect {
                             batch.find_in(&payload);
                         }
                     }
@@ -173,13 +173,9 @@ impl ShardState {
                 Reply::Done
             }
             Command::OpenPartitions { topic, settings, partitions, inheritance } => {
-                let seen = self.leaders.seen;
-                let at = |partition| TopicPartition { topic, partition: PartitionId(partition) };
-                let new =
-                    Partition::new(settings, seen).inheriting(inheritance.unwrap_or_default());
-                let open = |partition| self.partitions.open(at(partition), &new);
-                effects.extend(partitions.into_iter().filter_map(open));
-                Reply::Done
+                let new = Partition::new(settings, self.leaders.seen);
+                let new = new.inheriting(inheritance.unwrap_or_default());
+                self.open_partitions(topic, partitions, &new, effects)
             }
             Command::AlterPartitions { topic, settings } => {
                 effects.extend(self.partitions.alter(topic, &settings));
@@ -214,6 +210,10 @@ impl ShardState {
             Command::Transaction(entry) => self.change_transactions(at, entry, effects),
             Command::Share(entry) => self.apply_share(at, entry),
             Command::Mirror(entry) => self.apply_mirror(at, entry, effects),
+            Command::PartitionMove(entry) => {
+                let outcome = self.take_move_step(at, entry, effects);
+                outcome.map_or_else(Reply::Refused, |()| Reply::Done)
+            }
             Command::ForgetTransactionalIds { ids, last_used_before_ms } => {
                 self.coordinator.forget(ids, last_used_before_ms);
                 Reply::Done
@@ -222,6 +222,24 @@ impl ShardState {
             Command::ForgetTopic { topic } => self.forget_topic(at, topic),
             Command::Catalog(command) => self.change_catalog(at, command, effects),
         }
+    }
+
+    /// A partition that is moving keeps none of the others from its settings.
+    fn open_partitions(
+        &mut self,
+        topic: TopicId,
+        partitions: Vec<i32>,
+        new: &Partition,
+        effects: &mut Vec<Effect>,
+    ) -> Reply {
+        let mut reply = Reply::Done;
+        for partition in partitions.into_iter().map(PartitionId) {
+            match self.partitions.open(TopicPartition { topic, partition }, new) {
+                Ok(effect) => effects.extend(effect),
+                Err(refusal) => reply = Reply::Refused(refusal),
+            }
+        }
+        reply
     }
 
     pub(super) fn append_at(&self, at: EntryAt, append_time_ms: i64) -> AppendAt {

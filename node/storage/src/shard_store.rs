@@ -18,7 +18,9 @@ pub use super::damaged_range::DamagedRange;
 use super::disk::Disk;
 use super::raft_record::LogId;
 use super::scrubber::scrub_all;
-pub use super::segment::{PullHold, Rebuild, Rebuilt, ReplicaStore, SegmentKey, SegmentScan};
+pub use super::segment::{
+    PullHold, Rebuild, Rebuilt, ReplicaStore, SegmentKey, SegmentScan, StoredBatches,
+};
 use super::segment::{Reclaimer, StoreContext, WritePass};
 use super::segment_writer::{OpenReplicas, behind_apply, reclaim_all};
 pub use super::store_error::StoreError;
@@ -38,7 +40,7 @@ pub struct ReadBatches<B = Bytes> {
 pub struct SegmentInfo {
     /// The first offset.
     pub base_offset: i64,
-    /// The index of the entry that began its rewrite, or 0 if producers appended it.
+    /// See [`SegmentKey::generation`].
     pub generation: u64,
     /// Offset after its last record.
     pub next_offset: i64,

@@ -110,6 +110,7 @@ impl Log {
             index: 1,
             term: 1,
             starts_segment,
+            generation: 0,
             stamp: whole[..21].try_into().unwrap(),
             body: Bytes::copy_from_slice(&whole[21..]),
             payload_at: None,

@@ -174,6 +174,7 @@ async fn cluster(tour: &mut Tour) {
     tour.same(&[], kafka::DescribeClusterRequest::default()).await;
     tour.same(&[], kafka::AlterPartitionReassignmentsRequest::default()).await;
     tour.same(&[], kafka::ListPartitionReassignmentsRequest::default()).await;
+    tour.same(&[], kafka::AlterReplicaLogDirsRequest::default()).await;
     let topic = message!(describe_log_dirs_request::DescribableLogDirTopic {
         topic: topic_name(NAME),
         partitions: vec![0]

@@ -8,20 +8,22 @@ pub(super) mod describe;
 mod lost_disk;
 mod moves;
 mod replication;
+mod state;
+mod topics;
 mod wait;
 
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
 use serde::Serialize;
-use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
-use super::output::listed;
 use super::size_arg;
-use crate::admin::{Admin, ClusterChange, ClusterLayout, NodePhase};
+use crate::admin::{Admin, ClusterChange, ClusterLayout};
 use replication::Untouched;
+use state::state_of;
+pub(super) use topics::TopicMoveCommand;
 
 /// `--wait` without a duration, which outlasts any move.
 const NO_LIMIT: &str = "10years";
@@ -105,14 +107,14 @@ pub enum NodeCommand {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// List the running and the planned moves of replicas
+    /// List the running and the planned moves of replicas and of partitions
     #[command(after_help = EXIT_CODES)]
     Moves {
         /// List them every second, until nothing is left to move
         #[arg(long)]
         watch: bool,
     },
-    /// Abandon a move of the automatic balance, and pause the balance
+    /// Abandon the move of a partition, or a move of the automatic balance, which then pauses
     Cancel {
         /// The move's id, from `cluster moves`
         id: i64,
@@ -187,6 +189,15 @@ pub(super) async fn run(
     perform(admin, change, options, context).await
 }
 
+pub(super) async fn move_partitions(
+    admin: &Admin,
+    command: TopicMoveCommand,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    let (change, options) = command.into_change();
+    perform(admin, change, options, context).await
+}
+
 async fn perform(
     admin: &Admin,
     change: ClusterChange,
@@ -207,10 +218,14 @@ async fn perform(
         layout = wait::follow(admin, &change, layout, limit).await?;
     }
     let done = !dry_run && change.is_done(&layout);
+    if done && wait.is_some() {
+        wait::check_outcome(admin, &change).await?;
+    }
     let notes = untouched.everything.iter().chain(&untouched.other_factors).collect();
     context.out.either(&ChangeOutput { dry_run, done, notes, layout: &layout }, |_| {
         let mut lines = Vec::new();
-        if dry_run || !(done || layout.moves.is_empty() && layout.obstacles.is_empty()) {
+        let is_idle = layout.moves.is_empty() && layout.partition_moves.is_empty();
+        if dry_run || !(done || is_idle && layout.obstacles.is_empty()) {
             lines.push(moves::text(&layout));
         }
         let state = || (!dry_run).then(|| state_of(&change, &layout));
@@ -225,57 +240,4 @@ async fn perform(
         ));
     }
     Ok(Exit::Done)
-}
-
-/// Says how far a change has come.
-fn state_of(change: &ClusterChange, layout: &ClusterLayout) -> String {
-    let is_done = change.is_done(layout);
-    match *change {
-        ClusterChange::Drain(id) => {
-            match layout.node(id).and_then(|it| it.must_run_because.as_ref()) {
-                Some(why) => format!("Node {id} must not stop yet: {why}."),
-                None if is_done => format!(
-                    "Node {id} may stop. When it is back, run `{}`.",
-                    SuggestedCommand::new("cluster undrain").operand(id)
-                ),
-                None => format!("Node {id} must not stop yet."),
-            }
-        }
-        ClusterChange::Undrain(id) | ClusterChange::Add(id) => {
-            match layout.node(id).map_or(NodePhase::Unknown, |it| it.phase) {
-                NodePhase::Removed => format!("Node {id} may return: it joins as soon as it runs."),
-                phase => format!("Node {id} is {phase}."),
-            }
-        }
-        ClusterChange::Remove(_) | ClusterChange::Replace { .. } | ClusterChange::Resize(_) => {
-            let nodes: Vec<i32> = change.leaving(layout).map(|it| it.node_id).collect();
-            let state = if is_done {
-                "removed, and may stop for good"
-            } else {
-                "leaving, and must not be stopped yet"
-            };
-            match nodes[..] {
-                [] => "No node has to leave.".to_owned(),
-                [id] => format!("Node {id} is {state}."),
-                _ => format!("Nodes {} are {state}.", listed(&nodes)),
-            }
-        }
-        ClusterChange::Replication { from, to } if from == to => {
-            format!("The replication factor {from} does not rise.")
-        }
-        ClusterChange::Replication { from, to } if is_done => {
-            format!("What had the replication factor {from} has {to} now.")
-        }
-        ClusterChange::Replication { from, to } => {
-            format!("The replication factor changes from {from} to {to}.")
-        }
-        ClusterChange::DeclareLost(id) => format!("The disk of node {id} is lost."),
-        ClusterChange::Balance { .. } => moves::balance(layout),
-        ClusterChange::Cancel(id) if is_done => {
-            format!("Move {id} has ended. {}", moves::balance(layout))
-        }
-        ClusterChange::Cancel(id) => {
-            format!("Move {id} is being cancelled. {}", moves::balance(layout))
-        }
-    }
 }

@@ -1,5 +1,7 @@
 //! `cluster moves`: polls the moves and prints them, as every change does too.
 
+use std::collections::BTreeSet;
+use std::fmt;
 use std::time::Duration;
 
 use indicatif::HumanBytes;
@@ -8,7 +10,7 @@ use tokio::time::sleep;
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
 use super::super::output::{listed, or_dash, rendered, table};
-use crate::admin::{Admin, ClusterLayout, MoveStatus};
+use crate::admin::{Admin, ClusterLayout, MoveStatus, PartitionMoveStatus};
 use crate::error::ErrorClass;
 
 /// Nodes report their progress once a second.
@@ -78,25 +80,79 @@ pub(super) fn text(layout: &ClusterLayout) -> String {
             estimate(it.time_left_ms),
         ]);
     }
-    let all: Vec<&MoveStatus> = layout.moves.iter().collect();
-    let moves = if all.is_empty() {
-        "No replica moves.".to_owned()
-    } else {
-        format!("{}\n{}", rendered(&rows), summary(&all))
-    };
-    let notes = layout.obstacles.iter().map(|obstacle| format!("note: {obstacle}"));
-    [moves].into_iter().chain(notes).collect::<Vec<_>>().join("\n")
+    let mut lines = Vec::new();
+    lines.extend((!layout.moves.is_empty()).then(|| rendered(&rows)));
+    lines.extend((!layout.partition_moves.is_empty()).then(|| of_partitions(layout)));
+    let work = WorkLeft::of(&layout.moves, &layout.partition_moves);
+    lines.push(if work.moves == 0 { "No replica moves.".to_owned() } else { work.to_string() });
+    lines.extend(notes(layout, &layout.partition_moves).iter().map(|note| format!("note: {note}")));
+    lines.join("\n")
 }
 
-pub(super) fn bytes_left(it: &MoveStatus) -> u64 {
-    it.bytes.saturating_sub(it.copied_bytes)
+fn of_partitions(layout: &ClusterLayout) -> String {
+    let mut rows =
+        table(["move", "partition", "from", "to", "reason", "step", "copied", "size", "ends in"]);
+    for moving in &layout.partition_moves {
+        rows.add_row([
+            or_dash(moving.id),
+            format!("{}/{}", moving.topic, moving.partition),
+            listed(&moving.from),
+            listed(&moving.to),
+            moving.reason.to_string(),
+            moving.stage.to_string(),
+            HumanBytes(moving.copied_bytes).to_string(),
+            HumanBytes(moving.bytes).to_string(),
+            estimate(moving.time_left_ms),
+        ]);
+    }
+    rendered(&rows)
 }
 
-pub(super) fn summary(moves: &[&MoveStatus]) -> String {
-    let bytes = HumanBytes(moves.iter().copied().map(bytes_left).sum());
-    let time = estimate(moves.iter().map(|it| it.time_left_ms).max().unwrap_or(0));
-    let subject = if moves.len() == 1 { "move has" } else { "moves have" };
-    format!("{} {subject} {bytes} to copy, in about {time}.", moves.len())
+/// Returns the layout's obstacles, and each cause for which some of these partitions wait, once.
+pub(super) fn notes<'a>(
+    layout: &ClusterLayout,
+    partitions: impl IntoIterator<Item = &'a PartitionMoveStatus>,
+) -> Vec<String> {
+    let (mut causes, mut notes) = (BTreeSet::new(), layout.obstacles.clone());
+    for PartitionMoveStatus { topic, partition, waits_for, .. } in partitions {
+        if let Some(cause) = waits_for.as_ref().filter(|cause| causes.insert(*cause)) {
+            notes.push(format!("{topic}/{partition} waits, because {cause}"));
+        }
+    }
+    notes
+}
+
+/// The sum of some moves.
+#[derive(Debug, Default)]
+pub(super) struct WorkLeft {
+    pub(super) moves: u64,
+    pub(super) bytes: u64,
+    time_ms: u64,
+}
+
+impl WorkLeft {
+    pub(super) fn of<'a>(
+        replicas: impl IntoIterator<Item = &'a MoveStatus>,
+        partitions: impl IntoIterator<Item = &'a PartitionMoveStatus>,
+    ) -> Self {
+        let replicas =
+            replicas.into_iter().map(|own| (own.bytes, own.copied_bytes, own.time_left_ms));
+        let partitions =
+            partitions.into_iter().map(|own| (own.bytes, own.copied_bytes, own.time_left_ms));
+        replicas.chain(partitions).fold(Self::default(), |sum, (bytes, copied, time_ms)| Self {
+            moves: sum.moves + 1,
+            bytes: sum.bytes + bytes.saturating_sub(copied),
+            time_ms: sum.time_ms.max(time_ms),
+        })
+    }
+}
+
+impl fmt::Display for WorkLeft {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (bytes, time) = (HumanBytes(self.bytes), estimate(self.time_ms));
+        let subject = if self.moves == 1 { "move has" } else { "moves have" };
+        write!(f, "{} {subject} {bytes} to copy, in about {time}.", self.moves)
+    }
 }
 
 /// Says what the automatic balance does.

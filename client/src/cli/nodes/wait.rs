@@ -7,8 +7,8 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use tokio::time::{Instant, timeout};
 
 use super::super::exit::{Exit, Failure};
-use super::moves::{bytes_left, next_layout, summary};
-use super::state_of;
+use super::moves::{WorkLeft, next_layout, notes};
+use super::state::state_of;
 use crate::admin::{Admin, ClusterChange, ClusterLayout, MoveReason, MoveStatus, NodePhase};
 
 const POLL: Duration = Duration::from_millis(500);
@@ -40,6 +40,23 @@ pub(super) async fn follow(
     };
     timeout(limit, until_done).await.unwrap_or(Ok(()))?;
     Ok(layout)
+}
+
+/// The moves of a topic also end if they are cancelled or replaced. A dry run of the same change
+/// then plans them again.
+pub(super) async fn check_outcome(admin: &Admin, change: &ClusterChange) -> Result<(), Failure> {
+    let is_of_topic = matches!(
+        change,
+        ClusterChange::SpreadTopic(_)
+            | ClusterChange::TopicReplication { .. }
+            | ClusterChange::MovePartition { .. }
+    );
+    let is_planned = |layout| change.partition_moves(&layout).any(|moving| moving.id.is_none());
+    if is_of_topic && is_planned(admin.plan_change(change).await?) {
+        let why = "the moves were cancelled or replaced: see `waymark cluster history`";
+        return Err(Failure::new(Exit::Refused, why));
+    }
+    Ok(())
 }
 
 /// A layout with obstacles proves nothing: it may come from a node that has not seen the change.
@@ -88,18 +105,19 @@ impl ChangeProgress {
     }
 
     fn show(&mut self, change: &ClusterChange, layout: &ClusterLayout) {
-        for obstacle in layout.obstacles.iter().filter(|it| !self.obstacles.contains(it)) {
+        let obstacles = notes(layout, change.partition_moves(layout));
+        for obstacle in obstacles.iter().filter(|obstacle| !self.obstacles.contains(obstacle)) {
             self.note(&format!("note: {obstacle}"));
         }
-        self.obstacles.clone_from(&layout.obstacles);
-        let moves = awaited(change, layout);
-        let message = if moves.is_empty() { state_of(change, layout) } else { summary(&moves) };
+        self.obstacles = obstacles;
+        let work = WorkLeft::of(awaited(change, layout), change.partition_moves(layout));
+        let message = if work.moves == 0 { state_of(change, layout) } else { work.to_string() };
         if self.bar.is_hidden() && Instant::now() >= self.next_line {
             self.note(&message);
             self.next_line = Instant::now() + LOG_INTERVAL;
         }
         // Moves that have ended leave the list, so the most work ever seen is the whole.
-        let left = 1 + moves.iter().map(|it| bytes_left(it) + MOVE_WEIGHT).sum::<u64>();
+        let left = 1 + work.bytes + work.moves * MOVE_WEIGHT;
         let whole = self.bar.length().unwrap_or(0).max(left);
         self.bar.set_length(whole);
         self.bar.set_position(whole - left);

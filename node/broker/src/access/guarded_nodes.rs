@@ -6,7 +6,9 @@ use waymark_node_consensus::enumerated;
 use waymark_proto::failure::Failure;
 
 use super::{Guard, Operation, Resource};
-use crate::admin::{CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
+use crate::admin::{
+    CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin, TopicMoves,
+};
 
 #[async_impl]
 impl NodeAdmin for Guard {
@@ -29,6 +31,41 @@ impl NodeAdmin for Guard {
         let what = in_words(&change);
         let admin = self.recording(&what);
         self.logging_unless_dry(&what, operation, admin.change_cluster(change, operation)).await
+    }
+
+    async fn reassign(
+        &self,
+        topic: &str,
+        wishes: Vec<TopicMoves>,
+        deadline: Instant,
+    ) -> Result<Vec<Result<(), Failure>>, Failure> {
+        self.check(Operation::Alter, Resource::OPERATIONS)?;
+        let what = match &wishes[..] {
+            [wish] => of_topic(topic, wish),
+            _ => format!("reassign {} partitions of topic {topic}", wishes.len()),
+        };
+        self.logging(&what, self.recording(&what).reassign(topic, wishes, deadline)).await
+    }
+
+    fn reassignment_throttle(&self) -> Option<u64> {
+        self.parts().admin.reassignment_throttle()
+    }
+}
+
+fn of_topic(name: &str, moves: &TopicMoves) -> String {
+    match moves {
+        TopicMoves::Spread => format!("spread topic {name}"),
+        TopicMoves::Replication(factor) => {
+            format!("give topic {name} the replication factor {factor}")
+        }
+        TopicMoves::Place { partition, nodes } => {
+            let nodes = Vec::from_iter(nodes.iter().map(ToString::to_string)).join(",");
+            format!("move partition {partition} of topic {name} to the nodes {nodes}")
+        }
+        TopicMoves::Cancel(None) => format!("cancel the moves of topic {name}"),
+        TopicMoves::Cancel(Some(partition)) => {
+            format!("cancel the move of partition {partition} of topic {name}")
+        }
     }
 }
 
@@ -61,5 +98,10 @@ fn in_words(change: &ClusterChange) -> String {
         }
         ClusterChange::Cancel(id) => format!("cancel move {id}"),
         ClusterChange::DeclareLost(node) => format!("declare the disk of node {node} lost"),
+        ClusterChange::Topic { name, moves } => of_topic(name, moves),
+        ClusterChange::Throttle(Some(rate)) => {
+            format!("limit reassignments to {rate} bytes a second")
+        }
+        ClusterChange::Throttle(None) => "end the limit of reassignments".to_owned(),
     }
 }

@@ -1,11 +1,9 @@
 //! The rights that transactions need: those of Kafka, to the id and to what is written.
 
-use std::sync::Arc;
-
 use tokio::time::Instant;
 use waymark_macros::async_impl;
 use waymark_node_state::command::CommitOffsets;
-use waymark_node_state::transactions::{ProducerIdAndEpoch, TransactionalWrite};
+use waymark_node_state::transactions::ProducerIdAndEpoch;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{TopicId, TopicPartition};
 
@@ -15,6 +13,7 @@ use crate::admin::{
     AtomicOutcome, AtomicRequest, EndRequest, InitRequest, NodeView, TransactionAdmin,
     TransactionStatus, TransactionalProducer,
 };
+use crate::logs::PreparedWrite;
 
 impl Guard {
     fn check_writer(&self, id: &str) -> Result<(), Failure> {
@@ -98,7 +97,7 @@ impl TransactionAdmin for Guard {
         partitions: &[TopicPartition],
         is_implicit: bool,
         deadline: Instant,
-    ) -> Vec<Result<Arc<TransactionalWrite>, Failure>> {
+    ) -> Vec<Result<PreparedWrite, Failure>> {
         if let Err(denial) = self.check_writer(&producer.id) {
             return vec![Err(denial); partitions.len()];
         }

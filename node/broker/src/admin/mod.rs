@@ -42,7 +42,8 @@ pub use self::mirror::{
 };
 pub use self::nodes::{
     CatalogQuorum, CatalogReplica, ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep,
-    NodeAdmin, NodeLayout, NodePhase, PoolLayout, ShardLayout,
+    NodeAdmin, NodeLayout, NodePhase, PartitionMoveReason, PartitionMoveStage, PartitionMoveStatus,
+    PoolLayout, ShardLayout, TopicMoves,
 };
 pub use self::offsets::{
     Commits, EpochEnd, FoundOffset, GroupCommit, OffsetAdmin, OffsetSpec, WantedOffsets,
@@ -83,6 +84,8 @@ pub struct PartitionLocation {
     pub adding: Vec<NodeId>,
     /// The voters that it takes away.
     pub removing: Vec<NodeId>,
+    /// The nodes of the shard to which the partition moves, the preferred leader first.
+    pub moving_to: Vec<NodeId>,
 }
 
 /// A node as advertised to clients.

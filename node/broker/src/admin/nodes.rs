@@ -7,9 +7,9 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 pub use waymark_node_state::catalog::NodePhase;
 use waymark_node_state::catalog::ShardLoss;
-pub use waymark_node_state::command::MoveReason;
+pub use waymark_node_state::command::{MoveReason, PartitionMoveReason};
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::{NodeId, ShardId};
+use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
 use super::{ConfigOperation, NodeView};
 
@@ -46,10 +46,37 @@ pub enum ClusterChange {
         /// Bytes per second of each move; 0 restores the configured rate.
         rate: Option<u64>,
     },
-    /// Abandon a move of the automatic balance, and pause that.
+    /// Abandon the move of a partition, or a move of the automatic balance, which then pauses.
     Cancel(u64),
     /// Give a node's disk up, so that an empty one may replace it whatever that costs.
     DeclareLost(NodeId),
+    /// Move partitions of a topic.
+    Topic {
+        /// The topic.
+        name: String,
+        /// Where they should be.
+        moves: TopicMoves,
+    },
+    /// Limit each move to named nodes to so many bytes per second, or end that limit.
+    Throttle(Option<u64>),
+}
+
+/// Where an operator wants a topic's partitions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TopicMoves {
+    /// Evenly in the shards of their pool, the placed ones too.
+    Spread,
+    /// Evenly in the pool of this replication factor.
+    Replication(u32),
+    /// One partition on exactly these nodes.
+    Place {
+        /// The partition.
+        partition: i32,
+        /// The nodes, the preferred leader first.
+        nodes: Vec<NodeId>,
+    },
+    /// Where they are: cancel the moves of one partition, or of all.
+    Cancel(Option<i32>),
 }
 
 /// The nodes, what they hold, and what moves between them.
@@ -71,10 +98,14 @@ pub struct ClusterLayout {
     pub rate: u64,
     /// What holds planned work up, with the cure.
     pub obstacles: Vec<String>,
-    /// Whether no node joins or leaves, no pool changes, and no replica or leader has to move.
+    /// Whether no node joins or leaves, no pool changes, and nothing has to move.
     pub is_settled: bool,
     /// What [`ClusterChange::DeclareLost`] costs. Empty in any other answer.
     pub losses: Vec<ShardLoss>,
+    /// The moves of partitions that have begun, then the first planned ones.
+    pub partition_moves: Vec<PartitionMoveStatus>,
+    /// The topics of all of them, also of those that are not listed.
+    pub moving_topics: Vec<String>,
 }
 
 /// A node and its share.
@@ -176,6 +207,52 @@ pub struct MoveStatus {
     pub time_left: Duration,
 }
 
+/// How far the move of a partition has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PartitionMoveStage {
+    /// It has not begun.
+    Planned,
+    /// The source serves the partition, and copies it.
+    Copying,
+    /// The source serves the partition, and something holds the move up.
+    Waiting,
+    /// The source has given the partition away.
+    Switching,
+    /// The source has yet to free the target's copy.
+    Cancelling,
+}
+
+/// A move of one partition to another shard.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartitionMoveStatus {
+    /// Its id, once it has begun.
+    pub id: Option<u64>,
+    /// The topic's name.
+    pub topic: String,
+    /// The partition.
+    pub at: TopicPartition,
+    /// Its source.
+    pub from_shard: ShardId,
+    /// Its target.
+    pub to_shard: ShardId,
+    /// The source's nodes, the preferred leader first.
+    pub from: Vec<NodeId>,
+    /// The target's nodes likewise.
+    pub to: Vec<NodeId>,
+    /// Why.
+    pub reason: PartitionMoveReason,
+    /// How far it has come.
+    pub stage: PartitionMoveStage,
+    /// Bytes of one replica, without the offloaded ones.
+    pub bytes: u64,
+    /// Those of them that the target has.
+    pub copied_bytes: u64,
+    /// What holds it up.
+    pub waits_for: Option<String>,
+    /// The estimated time until it ends, its wait for other moves included.
+    pub time_left: Duration,
+}
+
 /// The replicas of the catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CatalogQuorum {
@@ -215,4 +292,15 @@ pub trait NodeAdmin: Send + Sync + Debug + 'static {
         change: ClusterChange,
         operation: ConfigOperation,
     ) -> Result<ClusterLayout, Failure>;
+
+    /// Queues or cancels moves of a topic's partitions, each with an outcome of its own.
+    async fn reassign(
+        &self,
+        topic: &str,
+        wishes: Vec<TopicMoves>,
+        deadline: Instant,
+    ) -> Result<Vec<Result<(), Failure>>, Failure>;
+
+    /// Returns the limit of [`ClusterChange::Throttle`] in the local catalog.
+    fn reassignment_throttle(&self) -> Option<u64>;
 }

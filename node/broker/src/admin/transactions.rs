@@ -10,11 +10,12 @@ use tokio::time::Instant;
 use waymark_node_state::Receipt;
 use waymark_node_state::command::CommitOffsets;
 use waymark_node_state::groups::Actor;
-use waymark_node_state::transactions::{ProducerIdAndEpoch, TransactionalId, TransactionalWrite};
+use waymark_node_state::transactions::{ProducerIdAndEpoch, TransactionalId};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{NodeId, TopicPartition};
 
 use super::NodeView;
+use crate::logs::PreparedWrite;
 
 /// A process that writes for a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -138,7 +139,7 @@ pub trait TransactionAdmin: Send + Sync + Debug + 'static {
         partitions: &[TopicPartition],
         is_implicit: bool,
         deadline: Instant,
-    ) -> Vec<Result<Arc<TransactionalWrite>, Failure>>;
+    ) -> Vec<Result<PreparedWrite, Failure>>;
 
     /// Makes offsets pending, all or none, and returns a verdict for each. Needs the group's
     /// coordinator.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use waymark_macros::async_impl;
-use waymark_node_state::catalog::NodePhase;
-use waymark_node_state::command::{MoveReason, TopologyChange};
+use waymark_node_state::catalog::{NodePhase, PartitionMove};
+use waymark_node_state::command::{MoveReason, PartitionMoveChange, TopologyChange};
 use waymark_node_state::feature::InactiveFeature;
 use waymark_node_state::{Catalog, CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -15,8 +15,11 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use super::layout::{check_stop, obstacles};
 use super::lost_disks;
 use super::planner::BalancePlan;
+use super::topic_changes::{self, MoveDraft};
 use super::view::Observations;
-use crate::admin::{CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
+use crate::admin::{
+    CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin, TopicMoves,
+};
 use crate::refusal::failure;
 use crate::{Broker, BrokerCore};
 
@@ -36,7 +39,7 @@ impl NodeAdmin for Broker {
             true => core.plan_for(&catalog, &seen).await,
             false => BalancePlan::default(),
         };
-        let mut layout = core.layout_of(&catalog, &seen, &plan);
+        let mut layout = core.whole_layout(&catalog, &seen, &plan, deadline).await;
         if !is_newest {
             let why = "the catalog has no majority, or this node does not reach it: see `waymark cluster health`";
             layout.obstacles.insert(0, why.to_owned());
@@ -58,8 +61,20 @@ impl NodeAdmin for Broker {
         // A node without a catalog says why, where a barrier would only time out.
         core.catalog(|_| ())?;
         core.catalog_barrier(deadline).await?;
-        if let ClusterChange::DeclareLost(node) = change {
-            return lost_disks::declare_lost(self, node, operation).await;
+        let change = match change {
+            ClusterChange::DeclareLost(node) => {
+                return lost_disks::declare_lost(self, node, operation).await;
+            }
+            ClusterChange::Topic { name, moves } => {
+                return topic_changes::move_partitions(self, &name, moves, operation).await;
+            }
+            other => other,
+        };
+        if let Some(mut draft) = of_partitions(self, &change).await? {
+            if !operation.validate_only {
+                draft.propose(deadline).await?;
+            }
+            return Ok(draft.layout(deadline).await);
         }
         if !core.is_active(Feature::Elastic) {
             return Err(failure(
@@ -84,7 +99,20 @@ impl NodeAdmin for Broker {
             let command = self.audited(CatalogCommand::Topology(entry));
             core.change_catalog(command, FailureCode::InvalidArgument, deadline).await?;
         }
-        Ok(core.layout_of(&catalog, &seen, &plan))
+        Ok(core.whole_layout(&catalog, &seen, &plan, deadline).await)
+    }
+
+    async fn reassign(
+        &self,
+        topic: &str,
+        wishes: Vec<TopicMoves>,
+        deadline: Instant,
+    ) -> Result<Vec<Result<(), Failure>>, Failure> {
+        topic_changes::reassign(self, topic, wishes, deadline).await
+    }
+
+    fn reassignment_throttle(&self) -> Option<u64> {
+        self.core.catalog(Catalog::reassignment_throttle).ok().flatten()
     }
 }
 
@@ -96,6 +124,30 @@ impl BrokerCore {
         seen.live.retain(|node, _| !silent.contains(node));
         seen.locations.values_mut().for_each(|location| location.mark_silent(&silent));
         Ok((self.catalog(Catalog::clone)?, seen))
+    }
+}
+
+/// Drafts a change that concerns the moves of partitions, and names no topic.
+async fn of_partitions<'a>(
+    broker: &'a Broker,
+    change: &ClusterChange,
+) -> Result<Option<MoveDraft<'a>>, Failure> {
+    let moving =
+        |id| broker.core.catalog(|all| all.partition_moves().find(|own| own.id == id).copied());
+    let new_draft = async || broker.core.survey().await.map(|seen| MoveDraft::new(broker, seen));
+    match *change {
+        ClusterChange::Throttle(rate) => {
+            let mut draft = new_draft().await?;
+            draft.add(PartitionMoveChange::Throttle(rate))?;
+            Ok(Some(draft))
+        }
+        ClusterChange::Cancel(id) => {
+            let Some(PartitionMove { at, .. }) = moving(id)? else { return Ok(None) };
+            let mut draft = new_draft().await?;
+            draft.cancel(at.topic, Some(at.partition.0))?;
+            Ok(Some(draft))
+        }
+        _ => Ok(None),
     }
 }
 
@@ -141,8 +193,12 @@ fn entries_of(
             TopologyChange::SetBalance { is_paused, rate, unpins: false }
         }
         ClusterChange::Cancel(id) => return cancellation(catalog, id),
-        // It has checks of its own, and plans no move.
-        ClusterChange::DeclareLost(_) => return Ok(Vec::new()),
+        // These have checks of their own, and move no replica.
+        ClusterChange::DeclareLost(_)
+        | ClusterChange::Topic { .. }
+        | ClusterChange::Throttle(_) => {
+            return Ok(Vec::new());
+        }
     }])
 }
 

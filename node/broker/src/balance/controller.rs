@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
-use waymark_node_consensus::{SpaceLevel, spread_pool};
+use waymark_node_consensus::spread_pool;
 use waymark_node_state::catalog::{Move, NodePhase};
-use waymark_node_state::command::{ShardEntry, TopologyChange};
+use waymark_node_state::command::{MoveReason, ShardEntry, TopologyChange};
 use waymark_node_state::{Catalog, CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
-use super::occupancy::{Occupancy, roles};
+use super::occupancy::roles;
+use super::partition_controller::{PartitionController, postpone_unfit};
 use super::planner::{self, BalancePlan};
 use super::view::Observations;
 use crate::admin::{ClusterChange, ConfigOperation, NodeAdmin};
@@ -59,6 +60,7 @@ struct Controller<'a> {
     disturbed_at: Instant,
     /// When a silent node may next be removed.
     removal_due: Instant,
+    partitions: PartitionController,
 }
 
 impl<'a> Controller<'a> {
@@ -71,6 +73,7 @@ impl<'a> Controller<'a> {
             undisturbed_at: now,
             disturbed_at: now,
             removal_due: now,
+            partitions: PartitionController::default(),
         }
     }
 
@@ -85,8 +88,9 @@ impl<'a> Controller<'a> {
             (changes, seen.view(catalog), self.is_calm(catalog, &seen))
         })?;
         if changes.is_empty() {
+            postpone_unfit(core, |node| self.is_unfit(node, &seen, true)).await?;
             let plan = core.env.compute.run(move || planner::plan(view)).await;
-            changes = core.catalog(|catalog| self.of_plan(plan, catalog, &seen, is_calm))?;
+            changes = self.follow_plan(plan, &seen, is_calm).await?;
         }
         for change in changes {
             let command = CatalogCommand::Topology(change.clone());
@@ -142,16 +146,18 @@ impl<'a> Controller<'a> {
         changes
     }
 
+    /// Returns whether a node has been silent for too long to be a target, or is full.
+    fn is_unfit(&self, node: NodeId, seen: &Observations, needs_room: bool) -> bool {
+        let patience = self.core.options.cluster.settle_time * TARGET_PATIENCE;
+        match seen.live.contains_key(&node) {
+            true => needs_room && seen.is_full(node),
+            false => self.silence_of(node) > patience,
+        }
+    }
+
     /// Returns whether a move has lost its target, or stands in the way of a repair (S29).
     fn should_cancel(&self, moving: &Move, catalog: &Catalog, seen: &Observations) -> bool {
-        let patience = self.core.options.cluster.settle_time * TARGET_PATIENCE;
-        let is_unfit = |node: NodeId| match seen.live.get(&node) {
-            Some(live) => {
-                moving.shard != ShardId::CATALOG
-                    && live.disk.as_ref().is_some_and(|it| it.level != SpaceLevel::Records)
-            }
-            None => self.silence_of(node) > patience,
-        };
+        let is_unfit = |node| self.is_unfit(node, seen, moving.shard != ShardId::CATALOG);
         let needs_repair = |node: &NodeId| {
             catalog.node_phase(*node) == Some(NodePhase::Leaving)
                 && !seen.live.contains_key(node)
@@ -162,31 +168,50 @@ impl<'a> Controller<'a> {
         !moving.is_cancelled && (is_in_the_way || moving.targets().any(is_unfit))
     }
 
-    fn of_plan(
-        &self,
-        plan: BalancePlan,
-        catalog: &Catalog,
+    /// The balance extends the pools first, moves partitions next and replicas last, so that few
+    /// bytes travel twice. Repairs and removals wait for none of that.
+    async fn follow_plan(
+        &mut self,
+        mut plan: BalancePlan,
         seen: &Observations,
         is_calm: bool,
-    ) -> Vec<TopologyChange> {
-        if !plan.moves.is_empty() || catalog.moves().next().is_some() || !is_calm {
-            return due_moves(plan, catalog, seen, is_calm);
+    ) -> Result<Vec<TopologyChange>, Failure> {
+        let core = self.core;
+        let (is_free, has_new_shards) = core.catalog(|catalog| {
+            let running = catalog.moves().map(|moving| moving.reason);
+            let mut reasons = running.chain(plan.moves.iter().map(|next| next.reason));
+            // Without the feature, new shards would get no partitions before the next topic.
+            let may_wait = core.is_active(Feature::PartitionMoves);
+            let is_free = is_calm && reasons.all(|reason| may_wait && reason.is_optional());
+            (is_free, catalog.unopened_shards().next().is_some())
+        })?;
+        if is_free && let Some(extension) = core.catalog(|catalog| self.extension(catalog))? {
+            return Ok(vec![extension]);
         }
-        if let Some((replication, lacking)) = self.core.outgrown_pool(catalog) {
-            // The newest nodes come first, because they have the fewest replicas.
-            let nodes: Vec<_> =
-                self.core.consensus.directory().staying().into_iter().rev().collect();
-            let spread =
-                spread_pool(&nodes, replication, self.core.options.cluster.shards_per_node);
-            let nodes_of = |(ids, _): (Vec<ReplicaId>, _)| ids.iter().map(|id| id.node).collect();
-            let shards = spread.into_iter().take(lacking).map(nodes_of).collect();
-            let size = catalog.shards_of(replication).count() as u64;
-            return vec![TopologyChange::ExtendPool { replication, size, shards }];
+        let may_balance = is_free && !has_new_shards;
+        if self.partitions.begin_due(core, &plan, seen, may_balance).await? || has_new_shards {
+            plan.moves.retain(|next| next.reason != MoveReason::Balance);
+            plan.leaders.clear();
         }
-        let leaders = plan.leaders.into_iter();
-        leaders
-            .map(|(shard, node)| TopologyChange::SetLeader { shard, node, pins: false })
-            .collect()
+        core.catalog(|catalog| {
+            if !plan.moves.is_empty() || catalog.moves().next().is_some() || !is_calm {
+                return due_moves(plan, catalog, seen, is_calm);
+            }
+            let set_leader = |(shard, node)| TopologyChange::SetLeader { shard, node, pins: false };
+            plan.leaders.into_iter().map(set_leader).collect()
+        })
+    }
+
+    /// Returns the further shards of a pool that the cluster has outgrown.
+    fn extension(&self, catalog: &Catalog) -> Option<TopologyChange> {
+        let (replication, lacking) = self.core.outgrown_pool(catalog)?;
+        // The newest nodes come first, because they have the fewest replicas.
+        let nodes: Vec<_> = self.core.consensus.directory().staying().into_iter().rev().collect();
+        let spread = spread_pool(&nodes, replication, self.core.options.cluster.shards_per_node);
+        let nodes_of = |(ids, _): (Vec<ReplicaId>, _)| ids.iter().map(|id| id.node).collect();
+        let shards = spread.into_iter().take(lacking).map(nodes_of).collect();
+        let size = catalog.shards_of(replication).count() as u64;
+        Some(TopologyChange::ExtendPool { replication, size, shards })
     }
 
     /// Carries out `cluster.replace_after`: for one node at a time, and never for a drained one.
@@ -231,11 +256,7 @@ fn due_moves(
     is_calm: bool,
 ) -> Vec<TopologyChange> {
     let mut shards: BTreeSet<ShardId> = catalog.moves().map(|it| it.shard).collect();
-    let mut occupancy = Occupancy::default();
-    for moving in catalog.moves() {
-        let targets = Vec::from_iter(moving.targets());
-        occupancy.add(roles(moving.reason, seen.leader_of(moving.shard), &targets), moving.reason);
-    }
+    let mut occupancy = seen.occupancy(catalog);
     let mut due = Vec::new();
     for next in plan.moves {
         let is_stuck = catalog.shard(next.shard).is_some_and(|entry| seen.is_stuck(entry));
@@ -243,8 +264,7 @@ fn due_moves(
             continue;
         }
         let roles = roles(next.reason, seen.leader_of(next.shard), &next.adding);
-        if occupancy.has_room(&roles, next.reason) {
-            occupancy.add(roles, next.reason);
+        if occupancy.try_add(roles, next.reason) {
             due.push(TopologyChange::StartMove(next));
         }
     }
@@ -261,7 +281,7 @@ fn of_unused_shards(catalog: &Catalog, seen: &Observations) -> Vec<TopologyChang
         };
         seen.is_stuck(entry)
             && (entry.replicas.iter().any(is_gone) || catalog.has_lost_majority(entry.shard))
-            && !catalog.shards_in_use().contains(&entry.shard)
+            && !catalog.shards_with_data().contains(&entry.shard)
     };
     let running = catalog.unopened_shards().filter(|entry| entry.initialized);
     let dropped =

@@ -103,6 +103,7 @@ impl BrokerCore {
             }
         };
         let is_balanced = plan.leaders.is_empty()
+            && plan.partitions.is_empty()
             && !plan.moves.iter().any(|it| it.reason.is_optional())
             && self.outgrown_pool(catalog).is_none();
         let disturbance = seen.disturbance(catalog).filter(|_| !is_balanced);
@@ -124,7 +125,7 @@ impl BrokerCore {
             is_paused: catalog.balance().is_paused,
             rate,
             obstacles,
-            losses: Vec::new(),
+            ..ClusterLayout::default()
         }
     }
 

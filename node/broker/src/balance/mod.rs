@@ -1,14 +1,14 @@
-//! Decides where replicas and leaders belong as nodes join and leave (S28, S29). Never changes a
-//! shard's members: it writes moves into the catalog, and the shard's leader carries them out.
+//! Decides where replicas, partitions and leaders belong as nodes join and leave (S28, S29). Never
+//! changes a shard: it writes moves into the catalog, and the shard's leader carries them out.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `controller` | what the catalog's leader begins and ends |
-//! | `changes` | an operator's changes, their checks and their dry runs |
+//! | `controller`, `partition_controller` | what the catalog's leader begins and ends |
+//! | `changes`, `topic_changes` | an operator's changes, their checks and their dry runs |
 //! | `lost_disks` | the cost of a lost disk, and its declaration |
-//! | `layout`, `progress` | what operators see of nodes and moves |
-//! | `planner`, `catalog_voters`, `even_out` | the plan, as a pure function of a view |
-//! | `occupancy` | which moves may run together |
+//! | `layout`, `partition_layout`, `progress` | what operators see of nodes and moves |
+//! | `planner`, `catalog_voters`, `even_out`, `leader_chains`, `spread` | the plan, as a pure function of a view |
+//! | `occupancy`, `partition_targets` | which moves may run together |
 //! | `view` | the catalog and the nodes' reports, as a plan needs them |
 
 mod catalog_voters;
@@ -16,12 +16,18 @@ mod changes;
 pub(crate) mod controller;
 mod even_out;
 mod layout;
+mod leader_chains;
 mod lost_disks;
 mod occupancy;
+mod partition_controller;
+mod partition_layout;
+mod partition_targets;
 mod planner;
 mod progress;
+mod spread;
 #[cfg(test)]
 mod tests;
+mod topic_changes;
 mod view;
 
 pub(crate) use progress::MoveProgress;

@@ -40,8 +40,17 @@ impl Occupancy {
         self.0.extend(roles.into_iter().map(|role| (role, reason)));
     }
 
+    /// Adds a move if it may begin, and returns whether it may.
+    pub(super) fn try_add(&mut self, roles: Vec<MoveRole>, reason: MoveReason) -> bool {
+        let has_room = self.has_room(&roles, reason);
+        if has_room {
+            self.add(roles, reason);
+        }
+        has_room
+    }
+
     /// Returns whether a further move may begin. A repair waits only for other repairs.
-    pub(super) fn has_room(&self, roles: &[MoveRole], reason: MoveReason) -> bool {
+    fn has_room(&self, roles: &[MoveRole], reason: MoveReason) -> bool {
         let counts = |other: MoveReason| reason != MoveReason::Repair || other == reason;
         roles.iter().all(|role| {
             let running = self.0.iter().filter(|(taken, other)| taken == role && counts(*other));
@@ -58,12 +67,7 @@ mod tests {
     fn begun<const COUNT: usize>(moves: [(MoveReason, u32, u32); COUNT]) -> [bool; COUNT] {
         let mut occupancy = Occupancy::default();
         moves.map(|(reason, leader, target)| {
-            let roles = roles(reason, Some(NodeId(leader)), &[NodeId(target)]);
-            let has_room = occupancy.has_room(&roles, reason);
-            if has_room {
-                occupancy.add(roles, reason);
-            }
-            has_room
+            occupancy.try_add(roles(reason, Some(NodeId(leader)), &[NodeId(target)]), reason)
         })
     }
 

@@ -5,17 +5,20 @@
 //! 3. The disks are equally full, and the nodes have equally many replicas.
 //! 4. The leaders are in `cluster.leader_racks`.
 //! 5. The leaders take equally many bytes, and are equally many.
+//!
+//! Beside that, it spreads each topic over its pool. The controller moves those partitions first.
 
 use std::collections::BTreeMap;
 
 use waymark_node_consensus::is_same_rack;
 use waymark_node_state::catalog::NodePhase;
 use waymark_node_state::command::{MoveReason, PlannedMove};
-use waymark_proto::ids::{NodeId, ShardId};
+use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicPartition};
 
-use super::catalog_voters;
 use super::even_out::{NodeLoad, Tolerance, even_out};
+use super::spread::{PoolSpread, TopicPlacement};
 use super::view::{ClusterView, NodeFacts, ShardFacts};
+use super::{catalog_voters, leader_chains};
 
 /// A partition weighs so much beside its bytes, so that small topics spread too.
 const PARTITION_BYTES: u64 = 1 << 20;
@@ -39,6 +42,8 @@ pub(super) struct BalancePlan {
     pub(super) homeless: Vec<ShardId>,
     /// New preferred leaders. They are planned once no replica has to move.
     pub(super) leaders: BTreeMap<ShardId, NodeId>,
+    /// The partitions that should be in another shard.
+    pub(super) partitions: Vec<(TopicPartition, ShardId)>,
 }
 
 pub(super) fn plan(view: ClusterView) -> BalancePlan {
@@ -55,6 +60,7 @@ pub(super) fn plan(view: ClusterView) -> BalancePlan {
         order.iter().for_each(|at| planner.spread_over_racks(*at));
         planner.balance_replicas();
         planner.balance_leaders();
+        planner.balance_partitions();
     }
     planner.plan
 }
@@ -182,6 +188,9 @@ impl Planner {
     fn spread_over_racks(&mut self, at: usize) {
         loop {
             let shard = &self.view.shards[at];
+            if shard.is_placed {
+                return;
+            }
             let shares = |node: &NodeId| self.in_rack(*node, &shard.nodes, *node);
             let crowded = shard.nodes.iter().copied().filter(|node| shares(node) > 0);
             let Some(from) = crowded.max_by_key(|node| (shares(node), self.crowding(shard, *node)))
@@ -226,7 +235,7 @@ impl Planner {
     fn try_move(&mut self, at: usize, from: NodeId, to: NodeId) -> bool {
         let shard = &self.view.shards[at];
         let in_rack = |node| self.in_rack(node, &shard.nodes, from);
-        let may_move = self.may_take(shard, to) && in_rack(to) <= in_rack(from);
+        let may_move = !shard.is_placed && self.may_take(shard, to) && in_rack(to) <= in_rack(from);
         if may_move {
             self.push(at, vec![from], vec![to], MoveReason::Balance);
         }
@@ -243,8 +252,8 @@ impl Planner {
         let least = BUSY_RATE.max(total / self.view.shards.len().max(1) as u64 / SMALL_PART);
         let rate = |it: &ShardFacts| if it.write_rate >= least { it.write_rate } else { 0 };
         self.even_leaders(BY_RATE, |it| (rate(it), true));
-        self.even_leaders(BY_COUNT, |it| (it.partitions.min(1), rate(it) == 0));
-        self.even_leaders(BY_COUNT, |it| (1, rate(it) == 0 && it.partitions == 0));
+        self.count_leaders(|it| (it.partitions.min(1), rate(it) == 0));
+        self.count_leaders(|it| (1, rate(it) == 0 && it.partitions == 0));
     }
 
     fn lead_in_leader_racks(&mut self) {
@@ -262,12 +271,18 @@ impl Planner {
         }
     }
 
-    fn even_leaders(&mut self, tolerance: Tolerance, weigh: impl Fn(&ShardFacts) -> (u64, bool)) {
-        let mut loads = self.loads(|_| 1, |it| std::slice::from_ref(&it.leader), weigh);
+    /// Returns the nodes that may lead.
+    fn even_leaders(
+        &mut self,
+        tolerance: Tolerance,
+        weigh: impl Fn(&ShardFacts) -> (u64, bool),
+    ) -> Vec<NodeId> {
+        let mut loads = self.loads(|_| 1, |it| std::slice::from_ref(&it.leader), &weigh);
         let is_inside = |node: &NodeId| !self.view.nodes[node].is_outside_leader_racks;
         if loads.keys().any(is_inside) {
             loads.retain(|node, _| is_inside(node));
         }
+        let nodes = Vec::from_iter(loads.keys().copied());
         even_out(loads, tolerance, |at, _, to| {
             let shard = &mut self.view.shards[at];
             let may_move = !shard.is_pinned && shard.nodes.contains(&to);
@@ -277,5 +292,43 @@ impl Planner {
             }
             may_move
         });
+        nodes
+    }
+
+    /// Evens out shards that weigh 1 or 0.
+    fn count_leaders(&mut self, weigh: impl Fn(&ShardFacts) -> (u64, bool)) {
+        let nodes = self.even_leaders(BY_COUNT, &weigh);
+        let mut led = BTreeMap::from_iter(nodes.into_iter().map(|node| (node, 0)));
+        for shard in &self.view.shards {
+            led.entry(shard.leader).and_modify(|count| *count += weigh(shard).0);
+        }
+        let may_move = |shard: &ShardFacts| !shard.is_pinned && weigh(shard) == (1, true);
+        for position in leader_chains::pass_on(&mut self.view.shards, led, may_move) {
+            let ShardFacts { shard, leader, .. } = self.view.shards[position];
+            self.plan.leaders.insert(shard, leader);
+        }
+    }
+
+    /// Leaders count only once nothing else has to change.
+    fn balance_partitions(&mut self) {
+        let mut topics = self.view.topics.clone();
+        let mut pools = Vec::from_iter(self.view.pools.values().map(|pool| self.view.spread(pool)));
+        let mut each = |topics: &mut [TopicPlacement],
+                        change: fn(&mut PoolSpread, &mut TopicPlacement)| {
+            for pool in &mut pools {
+                topics.iter_mut().for_each(|topic| change(pool, topic));
+            }
+        };
+        each(&mut topics, |pool, topic| pool.spread(topic, |_| false));
+        each(&mut topics, PoolSpread::relieve);
+        if self.plan == BalancePlan::default() && topics == self.view.topics {
+            each(&mut topics, PoolSpread::even_leaders);
+        }
+        for (old, new) in self.view.topics.iter().zip(topics) {
+            let shards = (0..).map(PartitionId).zip(old.shards.iter().zip(new.shards));
+            for (partition, (_, to)) in shards.filter(|(_, (from, to))| *from != to) {
+                self.plan.partitions.push((TopicPartition { topic: old.id, partition }, to));
+            }
+        }
     }
 }

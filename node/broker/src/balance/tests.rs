@@ -40,7 +40,7 @@ fn grown(first: u32, nodes: u32, shards_per_node: u32) -> ClusterView {
         nodes: (1..=nodes).map(|it| (NodeId(it), facts.clone())).collect(),
         shards: shards.collect(),
         catalog_voters: (1..=first).map(NodeId).collect(),
-        is_paused: false,
+        ..ClusterView::default()
     }
 }
 

@@ -1,15 +1,16 @@
 //! Combines the catalog and the nodes' reports into what a plan needs. Never decides anything.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use waymark_node_consensus::{DiskSpace, ReplicaUsage};
-use waymark_node_state::Catalog;
-use waymark_node_state::catalog::NodePhase;
+use waymark_node_consensus::{DiskSpace, PartitionMoveReport, ReplicaUsage};
+use waymark_node_state::catalog::{NodePhase, TopicEntry};
 use waymark_node_state::command::ShardEntry;
-use waymark_proto::ids::{NodeId, ShardId};
+use waymark_node_state::{Catalog, Feature};
+use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicPartition};
 use waymark_proto::suggested_command::SuggestedCommand;
 
+use super::spread::{PoolSpread, TopicPlacement};
 use crate::BrokerCore;
 use crate::cluster::{ShardLocation, shard_sizes};
 
@@ -22,6 +23,49 @@ pub(super) struct ClusterView {
     pub(super) shards: Vec<ShardFacts>,
     pub(super) catalog_voters: Vec<NodeId>,
     pub(super) is_paused: bool,
+    /// The shards that take partitions, by replication factor.
+    pub(super) pools: BTreeMap<u32, Vec<ShardId>>,
+    /// The topics that the balance may spread.
+    pub(super) topics: Vec<TopicPlacement>,
+}
+
+impl ClusterView {
+    pub(super) fn spread(&self, pool: &[ShardId]) -> PoolSpread {
+        let shards = self.shards.iter().filter(|facts| pool.binary_search(&facts.shard).is_ok());
+        let total = |facts: &ShardFacts| usize::try_from(facts.partitions).unwrap_or(usize::MAX);
+        PoolSpread::new(shards.map(|facts| (facts.shard, (facts.leader, total(facts)))))
+    }
+}
+
+/// Returns where a topic's partitions will be once their queued and running moves have ended.
+pub(super) fn future_placement(catalog: &Catalog, topic: &TopicEntry) -> TopicPlacement {
+    let shards = (0..).map(PartitionId).zip(&topic.partition_shards).map(|(partition, shard)| {
+        let pending = catalog.pending_move(TopicPartition { topic: topic.id, partition });
+        pending.map_or(*shard, |pending| pending.to)
+    });
+    TopicPlacement { id: topic.id, shards: shards.collect() }
+}
+
+/// Returns the number of partitions that each shard will have then.
+fn future_sizes(catalog: &Catalog) -> BTreeMap<ShardId, i32> {
+    let mut sizes = shard_sizes(catalog);
+    let running = catalog.partition_moves().map(|moving| moving.at);
+    for at in BTreeSet::from_iter(running.chain(catalog.queued_moves().map(|(at, _)| at))) {
+        if let Some((from, pending)) = catalog.shard_of(at).zip(catalog.pending_move(at)) {
+            *sizes.entry(from).or_default() -= 1;
+            *sizes.entry(pending.to).or_default() += 1;
+        }
+    }
+    sizes
+}
+
+/// Leaves out the topics for which an operator has queued moves.
+fn spreadable_topics(catalog: &Catalog) -> Vec<TopicPlacement> {
+    let queued = BTreeSet::from_iter(catalog.queued_moves().map(|(at, _)| at.topic));
+    let topics = catalog.topics().filter(|topic| {
+        catalog.features().contains(Feature::PartitionMoves) && !queued.contains(&topic.id)
+    });
+    topics.map(|topic| future_placement(catalog, topic)).collect()
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -55,6 +99,8 @@ pub(super) struct ShardFacts {
     /// The preferred leader.
     pub(super) leader: NodeId,
     pub(super) is_pinned: bool,
+    /// Whether an operator has named its nodes, so that only a removal changes them.
+    pub(super) is_placed: bool,
 }
 
 /// What a node that answers has reported.
@@ -77,6 +123,8 @@ impl LiveNode {
 pub(super) struct Observations {
     pub(super) live: BTreeMap<NodeId, LiveNode>,
     pub(super) locations: BTreeMap<ShardId, ShardLocation>,
+    /// By the ids of the moves.
+    pub(super) partition_moves: BTreeMap<u64, PartitionMoveReport>,
 }
 
 impl BrokerCore {
@@ -87,6 +135,9 @@ impl BrokerCore {
         let reports = self.recent_reports();
         // An empty disk may wait long for its admission, so it has no room for a move.
         disks.retain(|node, _| reports.get(node).is_none_or(|report| !report.lost_disk));
+        let of_others = reports.values().flat_map(|report| report.partition_moves.clone());
+        let driven = of_others.chain(self.consensus.partition_move_reports());
+        let partition_moves = driven.map(|report| (report.id, report)).collect();
         let others = reports.into_iter().map(|(node, it)| (node, it.usage, it.catalog_applied));
         let live = others.chain([(self.node, self.consensus.usage(), None)]);
         let live = live.map(|(node, usage, catalog_applied)| {
@@ -95,7 +146,7 @@ impl BrokerCore {
             let is_outside_leader_racks = self.consensus.is_outside_leader_racks(node);
             (node, LiveNode { usage, disk, catalog_applied, is_outside_leader_racks })
         });
-        Observations { live: live.collect(), locations: self.shard_locations() }
+        Observations { live: live.collect(), locations: self.shard_locations(), partition_moves }
     }
 }
 
@@ -144,7 +195,7 @@ impl Observations {
     }
 
     pub(super) fn view(&self, catalog: &Catalog) -> ClusterView {
-        let sizes = shard_sizes(catalog);
+        let sizes = future_sizes(catalog);
         let shard = |entry: &ShardEntry| {
             let (shard, usage) = (entry.shard, self.of_shard(entry.shard));
             ShardFacts {
@@ -156,18 +207,22 @@ impl Observations {
                 write_rate: usage.write_rate,
                 leader: entry.initializer,
                 is_pinned: catalog.is_pinned(shard),
+                is_placed: catalog.is_placed(shard),
             }
         };
         let nodes = catalog.nodes().filter_map(|it| Some((it.node, self.node(catalog, it.node)?)));
+        let pool = |(factor, _)| Some((factor, catalog.pool(factor)?.shards.clone()));
         ClusterView {
             nodes: nodes.collect(),
             shards: catalog.shards().map(shard).collect(),
             catalog_voters: future_voters(catalog, ShardId::CATALOG),
             is_paused: catalog.balance().is_paused,
+            pools: catalog.replication_factors().filter_map(pool).collect(),
+            topics: spreadable_topics(catalog),
         }
     }
 
-    fn node(&self, catalog: &Catalog, node: NodeId) -> Option<NodeFacts> {
+    pub(super) fn node(&self, catalog: &Catalog, node: NodeId) -> Option<NodeFacts> {
         let (record, live) = (catalog.node_record(node)?, self.live.get(&node));
         let disk = live.and_then(|live| live.disk.as_ref());
         let free = disk.map_or(0, |disk| disk.free_bytes.saturating_sub(disk.min_free_bytes));

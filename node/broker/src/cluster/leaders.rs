@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 use waymark_node_consensus::LedShard;
-use waymark_node_state::{Feature, majority};
+use waymark_node_state::{Catalog, Feature, majority};
 use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 
 use crate::BrokerCore;
@@ -79,6 +79,37 @@ impl ShardLocation {
     }
 }
 
+/// What the catalog says of a topic's partitions.
+#[derive(Debug, Default)]
+struct TopicHomes {
+    /// The shard of each partition, with its preferred leader.
+    shards: Vec<(ShardId, Option<NodeId>)>,
+    first_epoch: i32,
+    has_moved: bool,
+    moving_to: BTreeMap<i32, Vec<NodeId>>,
+}
+
+impl TopicHomes {
+    fn of(catalog: &Catalog, id: TopicId) -> Option<Self> {
+        let topic = catalog.topic(id)?;
+        let preferred = |shard: ShardId| catalog.shard(shard).map(|entry| entry.initializer);
+        let moving_to = (0..).take(topic.partition_shards.len()).filter_map(|number| {
+            let at = TopicPartition { topic: id, partition: PartitionId(number) };
+            Some((number, catalog.replica_list(catalog.pending_move(at)?.to)))
+        });
+        Some(Self {
+            shards: topic
+                .partition_shards
+                .iter()
+                .map(|shard| (*shard, preferred(*shard)))
+                .collect(),
+            first_epoch: catalog.first_epoch(&topic.name),
+            has_moved: !topic.past_shards.is_empty(),
+            moving_to: moving_to.collect(),
+        })
+    }
+}
+
 impl BrokerCore {
     /// Returns the locations of a topic's partitions in order, or an empty list for an unknown
     /// topic.
@@ -92,27 +123,26 @@ impl BrokerCore {
         locations: &BTreeMap<ShardId, ShardLocation>,
         topic: TopicId,
     ) -> Vec<PartitionLocation> {
-        let shards = self.catalog(|catalog| {
-            let preferred = |shard: ShardId| catalog.shard(shard).map(|entry| entry.initializer);
-            let shards = catalog.topic(topic).into_iter().flat_map(|entry| &entry.partition_shards);
-            let first_epoch = catalog.topic(topic).map_or(0, |it| catalog.first_epoch(&it.name));
-            (shards.map(|shard| (*shard, preferred(*shard))).collect::<Vec<_>>(), first_epoch)
-        });
-        let (shards, first_epoch) = shards.unwrap_or_default();
+        let homes = self.catalog(|catalog| TopicHomes::of(catalog, topic));
+        let TopicHomes { shards, first_epoch, has_moved, mut moving_to } =
+            homes.ok().flatten().unwrap_or_default();
         let mut replicas = BTreeMap::new();
         let partitions = (0..).zip(&shards).map(|(number, (shard, preferred))| {
             let at = TopicPartition { topic, partition: PartitionId(number) };
-            let location = locations.get(shard).cloned().unwrap_or_default();
+            let mut location = locations.get(shard).cloned().unwrap_or_default();
             let (led, is_in_doubt) = match replicas
                 .entry(*shard)
                 .or_insert_with(|| self.voting_replica(*shard))
             {
                 Some(replica) => {
                     let seen = replica.leadership();
-                    (partition_leader(replica, seen, at), seen.ready && !seen.followed)
+                    let led = partition_leader(replica, seen, at);
+                    // A partition that has left, or not arrived yet, has no leader in this shard.
+                    location.leader.take_if(|_| led.is_none() && has_moved);
+                    (led, seen.ready && !seen.followed)
                 }
                 None => match self.remote_epoch(at) {
-                    Some(it) if it.covers(&location) => (Some(it.into()), false),
+                    Some(it) if it.covers(*shard, &location) => (Some(it.into()), false),
                     older => (older.map(|it| LeaderAndEpoch { node: None, epoch: it.epoch }), true),
                 },
             };
@@ -131,6 +161,7 @@ impl BrokerCore {
                 offline: location.offline,
                 adding: location.adding,
                 removing: location.removing,
+                moving_to: moving_to.remove(&number).unwrap_or_default(),
             }
         });
         partitions.collect()

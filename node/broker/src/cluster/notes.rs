@@ -34,6 +34,7 @@ impl BrokerCore {
             .flatten()
             .chain(self.full_tenants_note())
             .chain(self.balance_notes())
+            .chain(self.partition_notes())
             .chain(of_racks.into_iter().flatten())
             .chain(self.leader_racks_note())
             .chain(crate::share::missing_authors_note(self))

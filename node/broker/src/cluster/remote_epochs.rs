@@ -7,7 +7,7 @@ use futures::future::join_all;
 use tokio::time::Instant;
 use waymark_node_base::mutants;
 use waymark_node_consensus::{NodeReport, StatusRequest};
-use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
+use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 
 use super::leaders::ShardLocation;
 use crate::BrokerCore;
@@ -16,6 +16,8 @@ use crate::routing::LeaderAndEpoch;
 /// A partition's epoch, and the leadership that it belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RemoteEpoch {
+    /// The terms of two shards do not compare.
+    pub(crate) shard: ShardId,
     pub(crate) term: u64,
     /// An import or a promotion raises epochs within a term.
     raises: u64,
@@ -25,11 +27,14 @@ pub(crate) struct RemoteEpoch {
 
 impl RemoteEpoch {
     /// Returns whether this is the epoch of a leadership, or of a later one.
-    pub(super) fn covers(&self, location: &ShardLocation) -> bool {
+    pub(super) fn covers(&self, shard: ShardId, location: &ShardLocation) -> bool {
         let is_same = (self.term, Some(self.node)) == (location.term, location.leader);
         let is_newest =
             self.raises >= location.epoch_raises || mutants::planted!("raised-epoch-unreported");
-        location.leader.is_some() && (self.term > location.term || (is_same && is_newest))
+        let is_of_shard = self.shard == shard || mutants::planted!("epoch-of-another-shard");
+        is_of_shard
+            && location.leader.is_some()
+            && (self.term > location.term || (is_same && is_newest))
     }
 }
 
@@ -53,14 +58,12 @@ impl BrokerCore {
         let terms: BTreeMap<_, _> =
             remote.map(|led| (led.shard, (led.term, led.epoch_raises))).collect();
         for status in report.statuses.iter().take_while(|_| !terms.is_empty()) {
-            let Some(&(term, raises)) = self.shard_of(status.at).ok().and_then(|it| terms.get(&it))
-            else {
-                continue;
-            };
-            let reported = RemoteEpoch { term, raises, epoch: status.leader_epoch, node };
+            let Ok(shard) = self.shard_of(status.at) else { continue };
+            let Some(&(term, raises)) = terms.get(&shard) else { continue };
+            let reported = RemoteEpoch { shard, term, raises, epoch: status.leader_epoch, node };
             let mut epochs = self.epochs.lock();
             let known = epochs.entry(status.at).or_insert(reported);
-            *known = reported.max(*known);
+            *known = if known.shard == shard { reported.max(*known) } else { reported };
         }
     }
 
@@ -78,7 +81,7 @@ impl BrokerCore {
                     let at = TopicPartition { topic: topic.id, partition: PartitionId(number) };
                     if let Some(location) = remote.get(shard)
                         && let Some(leader) = location.leader
-                        && !epochs.get(&at).is_some_and(|known| known.covers(location))
+                        && !epochs.get(&at).is_some_and(|known| known.covers(*shard, location))
                     {
                         lacking.entry(leader).or_default().insert(topic.id);
                     }
@@ -99,13 +102,22 @@ impl BrokerCore {
 mod tests {
     use super::*;
 
+    const KNOWN: RemoteEpoch =
+        RemoteEpoch { shard: ShardId(1), term: 3, raises: 1, epoch: 8, node: NodeId(2) };
+
+    fn led(term: u64, epoch_raises: u64) -> ShardLocation {
+        ShardLocation { leader: Some(NodeId(2)), term, epoch_raises, ..Default::default() }
+    }
+
     #[test]
     fn an_epoch_is_asked_for_again_after_a_raise_within_a_term() {
         mutants::holds_unless("raised-epoch-unreported", || {
-            let known = RemoteEpoch { term: 3, raises: 1, epoch: 8, node: NodeId(2) };
-            let led = ShardLocation { leader: Some(NodeId(2)), term: 3, ..Default::default() };
-            let after = |epoch_raises| known.covers(&ShardLocation { epoch_raises, ..led.clone() });
-            after(1) && !after(2)
+            KNOWN.covers(ShardId(1), &led(3, 1)) && !KNOWN.covers(ShardId(1), &led(3, 2))
         });
+    }
+
+    #[test]
+    fn an_epoch_is_asked_for_again_after_a_move_to_a_shard_with_a_lower_term() {
+        mutants::holds_unless("epoch-of-another-shard", || !KNOWN.covers(ShardId(2), &led(1, 0)));
     }
 }

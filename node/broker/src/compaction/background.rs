@@ -59,7 +59,8 @@ fn led_partitions(core: &BrokerCore) -> BTreeMap<TopicPartition, Shard> {
     }
     for shard in core.led_shards() {
         shard.read(|state| {
-            let compacted = state.partitions().filter(|it| it.1.settings.compaction.is_some());
+            let staying = state.partitions().filter(|(at, _)| !state.is_leaving(*at));
+            let compacted = staying.filter(|(_, view)| view.settings.compaction.is_some());
             led.extend(compacted.map(|(at, _)| (at, shard.clone())));
         });
     }

@@ -2,6 +2,7 @@
 
 use tokio::time::Instant;
 use waymark_macros::async_impl;
+use waymark_node_base::mutants;
 use waymark_node_consensus::{EraseRequest, ErasedShard};
 use waymark_node_state::Catalog;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -62,12 +63,26 @@ impl ErasureAdmin for Broker {
             Some(NodePhase::Removed) => return Ok(None),
             Some(_) => {}
         }
-        // Any node may have had a replica, whose entries are still in its journal files.
-        let of_topic = |catalog: &Catalog| Some(catalog.topic(topic)?.by_shard());
         let gone = || failure(FailureCode::TopicNotFound, "the topic has been deleted");
+        let of_topic = |catalog: &Catalog| {
+            // Such a move has yet to free a copy from before the erasure.
+            let mut moves = catalog.partition_moves().filter(|moving| moving.at.topic == topic);
+            let ending = moves.find(|moving| moving.is_cancelled || moving.is_switched).copied();
+            // Any node may have had a replica, whose entries are still in its journal files.
+            let shards = catalog.topic(topic)?.by_present_or_past_shard().into_iter();
+            let shards = shards.map(|(id, numbers)| (id, catalog.shard(id).is_some(), numbers));
+            Some((ending, Vec::from_iter(shards)))
+        };
+        let (ending, touched) = core.catalog(of_topic)?.ok_or_else(gone)?;
+        if let Some(moving) = ending.filter(|_| !mutants::planted!("erasure-overlooks-move")) {
+            return Ok(Some(format!("move {} has yet to free a copy of its partition", moving.id)));
+        }
         let mut shards = Vec::new();
-        for (shard, numbers) in core.catalog(of_topic)?.ok_or_else(gone)? {
-            let index = core.consensus.read_index_anywhere(shard, deadline).await;
+        for (shard, exists, numbers) in touched {
+            let index = match exists {
+                true => core.consensus.read_index_anywhere(shard, deadline).await,
+                false => Ok(0),
+            };
             let index = index.map_err(|error| unproposed(&error))?;
             let at = |number| TopicPartition { topic, partition: PartitionId(number) };
             shards.push(ErasedShard {

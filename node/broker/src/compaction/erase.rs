@@ -3,6 +3,7 @@
 //! call finds its own. The files that still hold a value are each node's to remove.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -30,6 +31,8 @@ use crate::{Broker, TeamLease};
 
 /// The most erasures that a node remembers, finished or not.
 const MOST_ERASURES: usize = 64;
+/// A caller whose erasure is pending asks again within this time.
+const ASKED_AGAIN: Duration = Duration::from_secs(10);
 
 type ProgressSender = watch::Sender<Option<ErasureProgress>>;
 
@@ -38,6 +41,8 @@ type ProgressSender = watch::Sender<Option<ErasureProgress>>;
 pub(crate) struct Erasures {
     queue: Mutex<VecDeque<(KeyErasure, ProgressSender, TeamLease)>>,
     pub(super) arrived: Notify,
+    /// The partitions whose erasures have met their moves, and when.
+    delayed: Mutex<VecDeque<(TopicPartition, Instant)>>,
 }
 
 impl Erasures {
@@ -83,6 +88,22 @@ impl Erasures {
         queue.push_back((erasure, outcome, lease));
         self.arrived.notify_one();
         Ok(receiver)
+    }
+
+    /// Returns whether a move must leave a partition to an erasure.
+    pub(crate) fn is_at_work(&self, at: TopicPartition) -> bool {
+        let is_recent = |(own, since): &(_, Instant)| *own == at && since.elapsed() < ASKED_AGAIN;
+        let is_delayed = self.delayed.lock().iter().any(is_recent);
+        is_delayed || self.waiting().iter().any(|(erasure, _)| erasure.at == at)
+    }
+
+    fn note_delay(&self, at: TopicPartition, is_delayed: bool) {
+        let mut delayed = self.delayed.lock();
+        delayed.retain(|(own, _)| *own != at);
+        delayed.truncate(MOST_ERASURES - 1);
+        if is_delayed {
+            delayed.push_front((at, Instant::now()));
+        }
     }
 
     fn waiting(&self) -> Vec<(KeyErasure, ProgressSender)> {
@@ -172,6 +193,12 @@ async fn erase(
     // A deposed leader may lack the newest values.
     let confirmed = pass.shard.read_barrier(Instant::now() + PROPOSAL_TIME).await;
     confirmed.map_err(|_| PassError::Interrupted)?;
+    // The target's copy may have the key, whatever the log has. The move's driver gives way.
+    let is_leaving = pass.shard.read(|state| state.is_leaving(pass.at));
+    pass.core.erasures.note_delay(pass.at, is_leaving);
+    if is_leaving {
+        return Ok(Some("its move to another shard is being postponed".to_owned()));
+    }
     let pending = match scope {
         ErasureScope::Key(key) => {
             erase_from_log(broker, pass, key, &mut progress.tombstone).await?

@@ -158,9 +158,9 @@ impl<'a> Pass<'a> {
     pub(super) async fn propose_command(&self, command: Command) -> Result<u64, PassError> {
         match self.shard.propose(command, Instant::now() + PROPOSAL_TIME).await {
             Ok(committed) => match committed.reply {
-                Reply::Refused(Refusal::Outdated | Refusal::NoPartition(_)) => {
-                    Err(PassError::Interrupted)
-                }
+                Reply::Refused(
+                    Refusal::Outdated | Refusal::NoPartition(_) | Refusal::Moving(_),
+                ) => Err(PassError::Interrupted),
                 Reply::Refused(refusal) => Err(PassError::Refused(refusal.to_string())),
                 _ => Ok(committed.at.index),
             },

@@ -8,10 +8,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
+use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::share::{ShareKey, SharePartition, ShareStart};
 use waymark_node_state::{LeaderId, ShardState};
 use waymark_proto::failure::Failure;
+use waymark_proto::ids::TopicPartition;
 
 use super::availability::ShareView;
 use super::locks::Locks;
@@ -21,6 +23,10 @@ use crate::refusal::{no_leader, not_open, unfollowed, unread};
 
 /// A node hands out no new records while its share partitions have this many unfinished ones (G8).
 pub(super) const MAX_UNFINISHED: i64 = 1_000_000;
+
+fn generation_of(state: &ShardState, at: TopicPartition) -> Option<u64> {
+    state.partition(at).map(|view| view.generation)
+}
 
 /// All share partitions that this node leads.
 #[derive(Debug, Default)]
@@ -41,6 +47,7 @@ impl ShareLeaders {
             key: key.clone(),
             shard: shard.clone(),
             id: own.ok_or_else(|| no_leader("the leader has just changed"))?,
+            generation: shard.read(|state| generation_of(state, key.at)).ok_or_else(not_open)?,
             turn: tokio::sync::Mutex::default(),
             search_turn: Arc::default(),
             isolation_turn: Arc::default(),
@@ -77,6 +84,8 @@ pub(super) struct ShareLeader {
     pub(super) key: ShareKey,
     pub(super) shard: Shard,
     pub(super) id: LeaderId,
+    /// Of the partition. One node may lead both shards of a move, and the partition may return.
+    generation: u64,
     /// Fetches queue here, so they are served in turn, and a change wakes only the first.
     pub(super) turn: tokio::sync::Mutex<()>,
     /// Held by the one search for the group's first offset, which may outlast its fetch.
@@ -121,7 +130,12 @@ impl Drop for ShareLeader {
 
 impl ShareLeader {
     pub(super) fn is_current(&self) -> bool {
-        self.shard.leadership().ready && self.shard.read(ShardState::last_leader) == Some(self.id)
+        let is_same = |state: &ShardState| {
+            state.last_leader() == Some(self.id)
+                && (generation_of(state, self.key.at) == Some(self.generation)
+                    || mutants::planted!("locks-outlast-move"))
+        };
+        self.shard.leadership().ready && self.shard.read(is_same)
     }
 
     pub(super) fn start(&self) -> Option<ShareStart> {

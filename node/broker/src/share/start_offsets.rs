@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 use waymark_node_consensus::{MOST_SHARE_STATUSES, Shard, ShareStatus};
-use waymark_node_state::Command;
 use waymark_node_state::groups::Group;
 use waymark_node_state::share::{ShareEntry, ShareKey, ShareOpening, ShareReport, ShareStart};
+use waymark_node_state::{Command, Refusal, Reply};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, ShardId};
 
@@ -144,11 +144,27 @@ pub(super) async fn open_shares(
     openings: Vec<ShareOpening>,
     deadline: Instant,
 ) -> bool {
+    loop {
+        let Some(replies) = propose_openings(core, &openings, deadline).await else { return false };
+        if !replies.iter().any(|reply| matches!(reply, Reply::Refused(Refusal::Moving(_)))) {
+            return true;
+        }
+        if !core.pause_for_move(deadline).await {
+            return false;
+        }
+    }
+}
+
+async fn propose_openings(
+    core: &BrokerCore,
+    openings: &[ShareOpening],
+    deadline: Instant,
+) -> Option<Vec<Reply>> {
     let mut by_shard: BTreeMap<ShardId, Vec<ShareOpening>> = BTreeMap::new();
     for opening in openings {
         // A deleted partition has taken its share partitions along.
         if let Ok(shard) = core.shard_of(opening.key.at) {
-            by_shard.entry(shard).or_default().push(opening);
+            by_shard.entry(shard).or_default().push(opening.clone());
         }
     }
     let mut entries = Vec::new();
@@ -158,5 +174,5 @@ pub(super) async fn open_shares(
             entries.push(Box::pin(core.consensus.propose_anywhere(*shard, command, deadline)));
         }
     }
-    join_all(entries).await.iter().all(Result::is_ok)
+    join_all(entries).await.into_iter().map(|done| Some(done.ok()?.reply)).collect()
 }

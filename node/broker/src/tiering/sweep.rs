@@ -259,6 +259,10 @@ impl<'a> Sweep<'a> {
         };
         let confirmed = shard.read_barrier(Instant::now() + PROPOSAL_TIME).await;
         confirmed.map_err(|_| SweepError::Interrupted)?;
+        // A copy that no client reaches, as after a recovery, does not know all bundles.
+        if self.core.shard_of(at).ok() != Some(shard.id()) {
+            return Err(SweepError::Interrupted);
+        }
         let before = named()?;
         let partition = PartitionBundles {
             core: self.core,

@@ -112,7 +112,8 @@ async fn with_backlog<'a>(core: &'a BrokerCore, store: &'a BundleStore) -> Vec<U
     let pressure = DiskPressure::of(core);
     for shard in core.led_shards() {
         let tiered: Vec<TopicPartition> = shard.read(|state| {
-            let tiered = state.partitions().filter(|(_, view)| view.settings.tiering.is_some());
+            let staying = state.partitions().filter(|(at, _)| !state.is_leaving(*at));
+            let tiered = staying.filter(|(_, view)| view.settings.tiering.is_some());
             tiered.map(|(at, _)| at).collect()
         });
         let sealing_bytes = pressure.sealing_bytes(core, &shard);
@@ -326,7 +327,7 @@ impl Upload<'_> {
         let command = Command::Tiering(TieringEntry { at: self.at, step });
         let committed = self.shard.propose(command, Instant::now() + PROPOSAL_TIME).await;
         match committed.map_err(|_| UploadError::Interrupted)?.reply {
-            Reply::Refused(Refusal::Outdated | Refusal::NoPartition(_)) => {
+            Reply::Refused(Refusal::Outdated | Refusal::NoPartition(_) | Refusal::Moving(_)) => {
                 Err(UploadError::Interrupted)
             }
             Reply::Refused(refusal) => Err(UploadError::Refused(refusal)),

@@ -12,8 +12,9 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use waymark_node_base::mutants;
 use waymark_node_state::catalog::PendingStep;
-use waymark_node_state::{Command, Reply};
+use waymark_node_state::{Command, Refusal, Reply};
 use waymark_proto::ids::{ShardId, TopicId};
 
 use crate::BrokerCore;
@@ -26,6 +27,13 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// The fallback interval, which bounds the delay if a bug loses a wake-up.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// What a shard has made of a step's command.
+#[derive(Debug, PartialEq, Eq)]
+enum StepOutcome {
+    Applied,
+    Moving,
+}
 
 /// Drives unfinished steps whenever this node leads the catalog. Never returns.
 pub(crate) async fn drive(core: &Arc<BrokerCore>) {
@@ -69,13 +77,19 @@ fn next_steps(core: &BrokerCore, carried: &BTreeSet<TopicId>) -> Vec<PendingStep
     steps.unwrap_or_default()
 }
 
-/// Completes one step, however long that takes.
+/// Completes one step, however long that takes. If a partition is moving, the step stays unfinished,
+/// and is taken again with the newest catalog.
 async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
     let began = Instant::now();
     core.warn_of_message_limit(step.topic);
     let each =
         step.commands.iter().map(|(shard, command)| propose_until_committed(core, *shard, command));
-    join_all(each).await;
+    if join_all(each).await.contains(&StepOutcome::Moving)
+        && !mutants::planted!("moving-partition-skipped")
+    {
+        sleep(FIRST_PAUSE).await;
+        return step.topic;
+    }
     propose_until_committed(core, ShardId::CATALOG, &step.done()).await;
     tracing::info!(
         topic = %step.topic, version = step.version, phase = ?step.phase,
@@ -85,17 +99,25 @@ async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
 }
 
 /// Retries a command until it is committed. The command is idempotent, so duplicates are harmless.
-async fn propose_until_committed(core: &BrokerCore, shard: ShardId, command: &Command) {
+async fn propose_until_committed(
+    core: &BrokerCore,
+    shard: ShardId,
+    command: &Command,
+) -> StepOutcome {
     let mut pause = FIRST_PAUSE;
     // A shard that has only deleted topics goes with its dead node.
     while core.catalog(|it| !it.voters_of(shard).is_empty()).unwrap_or(true) {
         let deadline = Instant::now() + PROPOSAL_TIME;
         match core.consensus.propose_anywhere(shard, command.clone(), deadline).await {
             Ok(committed) => {
-                if let Reply::Refused(refusal) = committed.reply {
-                    tracing::error!(%shard, %refusal, "a shard refused a topic change");
+                match committed.reply {
+                    Reply::Refused(Refusal::Moving(_)) => return StepOutcome::Moving,
+                    Reply::Refused(refusal) => {
+                        tracing::error!(%shard, %refusal, "a shard refused a topic change");
+                    }
+                    _ => {}
                 }
-                return;
+                break;
             }
             Err(error) => {
                 tracing::debug!(%shard, %error, "cannot apply a topic change in a shard yet, trying again")
@@ -104,4 +126,5 @@ async fn propose_until_committed(core: &BrokerCore, shard: ShardId, command: &Co
         sleep(pause).await;
         pause = (pause * 2).min(LONGEST_PAUSE);
     }
+    StepOutcome::Applied
 }

@@ -14,7 +14,7 @@ use waymark_node_state::command::{CommitOffsets, Committer};
 use waymark_node_state::feature::InactiveFeature;
 use waymark_node_state::transactions::{
     CoordinatorStep, Decision, ProducerIdAndEpoch, Scope, Transaction, TransactionRefusal,
-    TransactionReply, TransactionalId, TransactionalWrite,
+    TransactionReply, TransactionalId,
 };
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -26,6 +26,7 @@ use crate::admin::{
     AtomicOutcome, AtomicRequest, ConnectionAge, EndRequest, InitRequest, LOOKUP_TIME, NodeView,
     TransactionAdmin, TransactionStatus, TransactionalProducer,
 };
+use crate::logs::PreparedWrite;
 use crate::refusal::{failure, refused, unexpected, unproposed};
 use crate::{Broker, BrokerCore};
 
@@ -202,7 +203,7 @@ impl TransactionAdmin for Broker {
         partitions: &[TopicPartition],
         is_implicit: bool,
         deadline: Instant,
-    ) -> Vec<Result<Arc<TransactionalWrite>, Failure>> {
+    ) -> Vec<Result<PreparedWrite, Failure>> {
         self.core.prepare_writes(producer, partitions, is_implicit, deadline).await
     }
 

@@ -4,13 +4,14 @@
 use std::sync::Arc;
 
 use tokio::time::Instant;
+use waymark_node_base::mutants;
 use waymark_node_consensus::{ProposeError, Shard};
 use waymark_node_state::command::CommitOffsets;
 use waymark_node_state::transactions::{
     CoordinatorStep, OpenWrites, Scope, ScopeAddition, TransactionEntry, TransactionRefusal,
     TransactionReply, TransactionalWrite,
 };
-use waymark_node_state::{Command, Reply};
+use waymark_node_state::{Command, Feature, Reply};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{ShardId, TopicPartition};
 
@@ -18,6 +19,7 @@ use super::coordinator::{reply_of, when_free};
 use crate::BrokerCore;
 use crate::admin::TransactionalProducer;
 use crate::groups::CommitAttempt;
+use crate::logs::PreparedWrite;
 use crate::refusal::{failure, refused, unexpected};
 
 /// The write's own shard is fine, so its client must not look for another leader.
@@ -96,32 +98,58 @@ impl BrokerCore {
     async fn ask_coordinator(
         &self,
         producer: &TransactionalProducer,
-        scope: Scope,
+        mut scope: Scope,
         is_implicit: bool,
         deadline: Instant,
     ) -> Result<TransactionReply, Failure> {
         if scope.shards.is_empty() {
             return Ok(TransactionReply::default());
         }
-        let coordinator = self.coordinator_shard(&producer.id)?;
-        if !is_implicit {
-            let known = self.consensus.read_transaction(coordinator, &producer.id, deadline).await;
-            let known = known.map_err(|error| unanswered(&error))?;
-            let known = known.ok_or(TransactionRefusal::UnknownProducerId);
-            let added = known.and_then(|it| it.check_added(producer.identity, &scope));
-            return added.map_err(|refusal| refused(&refusal.into()));
+        if is_implicit {
+            let registration = self.registration(producer, scope.clone())?;
+            let step = CoordinatorStep::Register(ScopeAddition { is_implicit, ..registration });
+            match self.tell_coordinator(&producer.id, step, deadline).await {
+                // The client may have added a partition that has moved since.
+                Err(failure) if failure.code == FailureCode::ConditionFailed => {}
+                answer => return answer,
+            }
         }
-        let step = CoordinatorStep::Register(ScopeAddition {
-            is_implicit,
-            ..self.registration(producer, scope)?
-        });
-        let register = || async {
-            let entry = self.coordinator_entry(&producer.id, step.clone(), None);
+        let coordinator = self.coordinator_shard(&producer.id)?;
+        let known = self.consensus.read_transaction(coordinator, &producer.id, deadline).await;
+        let known = known.map_err(|error| unanswered(&error))?;
+        let added = |scope: &Scope| {
+            let known = known.as_ref().ok_or(TransactionRefusal::UnknownProducerId);
+            let added = known.and_then(|known| known.check_added(producer.identity, scope));
+            added.map_err(|refusal| refused(&refusal.into()))
+        };
+        let answer = added(&scope);
+        if answer.is_ok() || !self.is_active(Feature::PartitionMoves) {
+            return answer;
+        }
+        let shards = std::mem::take(&mut scope.shards);
+        let open = added(&scope)?;
+        if mutants::planted!("new-shard-gets-no-marker") {
+            return Ok(open);
+        }
+        let step =
+            CoordinatorStep::AddShards { producer: producer.identity, number: open.number, shards };
+        self.tell_coordinator(&producer.id, step, deadline).await
+    }
+
+    async fn tell_coordinator(
+        &self,
+        id: &str,
+        step: CoordinatorStep,
+        deadline: Instant,
+    ) -> Result<TransactionReply, Failure> {
+        let coordinator = self.coordinator_shard(id)?;
+        let propose = || async {
+            let entry = self.coordinator_entry(id, step.clone(), None);
             let done =
                 Box::pin(self.consensus.propose_anywhere(coordinator, entry, deadline)).await;
             reply_of(done.map_err(|error| unanswered(&error))?)
         };
-        when_free(deadline, register).await
+        when_free(deadline, propose).await
     }
 
     /// See [`TransactionAdmin::prepare_writes`](crate::admin::TransactionAdmin::prepare_writes).
@@ -131,7 +159,7 @@ impl BrokerCore {
         partitions: &[TopicPartition],
         is_implicit: bool,
         deadline: Instant,
-    ) -> Vec<Result<Arc<TransactionalWrite>, Failure>> {
+    ) -> Vec<Result<PreparedWrite, Failure>> {
         let (mut all, mut scope) = (Vec::with_capacity(partitions.len()), Scope::default());
         for at in partitions {
             let before = Box::pin(self.serving_known(*at)).await;
@@ -144,7 +172,11 @@ impl BrokerCore {
             all.push(before);
         }
         let asked = self.ask_coordinator(producer, scope, is_implicit, deadline).await;
-        all.into_iter().map(|before| before?.write(producer, &asked).map(Arc::new)).collect()
+        let prepared = |before: Before| {
+            let write = Arc::new(before.write(producer, &asked)?);
+            Ok(PreparedWrite { shard: before.shard, write })
+        };
+        all.into_iter().map(|before| before.and_then(prepared)).collect()
     }
 
     pub(super) async fn commit_in_transaction(

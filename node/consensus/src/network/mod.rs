@@ -55,6 +55,7 @@ mod joining;
 mod leader_probe;
 mod link;
 mod links;
+mod move_reports;
 mod mux;
 mod node_report;
 mod options;
@@ -129,8 +130,9 @@ pub use heartbeat_info::HeartbeatInfo;
 pub use positions::{MOST_POSITIONS, OffsetStatus, RemovalForecast};
 pub use replica_status::{DigestError, ReplicaStatus, ReplicaStatusRequest};
 pub use report_types::{
-    CatchUpProgress, CompactionStatus, HealthIssue, LedShard, NodeReport, Note, PartitionStatus,
-    ReplicaCondition, ReplicaUsage, StatusRequest, TierStatus,
+    CatchUpProgress, CompactionStatus, HealthIssue, LedShard, NodeReport, Note,
+    PartitionMoveReport, PartitionStatus, ReplicaCondition, ReplicaUsage, StatusRequest,
+    TierStatus,
 };
 pub use share_members::{ShareLocks, ShareMemberCall, ShareMemberStep};
 pub use shares::{MOST_SHARE_STATUSES, ShareCounts, ShareStatus};

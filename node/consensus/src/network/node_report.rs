@@ -15,7 +15,7 @@ use super::report_types::{
     ReplicaCondition, ReplicaUsage, StatusRequest, TierStatus,
 };
 use super::wire::{self, Malformed};
-use super::{HeartbeatInfo, Network, PeerError, bucket, heartbeat_info};
+use super::{HeartbeatInfo, Network, PeerError, bucket, heartbeat_info, move_reports};
 use crate::raft::proposal::ProposeError;
 use crate::raft::types::{from_raft_log_id, to_raft_log_id};
 
@@ -146,6 +146,7 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         unled_since_restore: report.unled_since_restore.into_iter().map(|shard| shard.0).collect(),
         bucket: report.bucket.map(bucket::report_to),
         team_uses: report.team_uses.iter().map(team_use_to).collect(),
+        partition_moves: report.partition_moves.into_iter().map(move_reports::report_to).collect(),
     }
 }
 
@@ -263,6 +264,11 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
         unled_since_restore: answer.unled_since_restore.into_iter().map(ShardId).collect(),
         bucket: answer.bucket.map(bucket::report_from),
         team_uses: answer.team_uses.into_iter().filter_map(team_use_from).collect(),
+        partition_moves: answer
+            .partition_moves
+            .into_iter()
+            .map(move_reports::report_from)
+            .collect(),
     })
 }
 
@@ -324,6 +330,14 @@ mod tests {
         let leader = ReplicaId { node: NodeId(3), incarnation: 1 };
         let last = Some(LogId { term: 5, leader, index: 8 });
         let reported = NodeReport {
+            partition_moves: vec![crate::network::PartitionMoveReport {
+                id: 9,
+                bytes: 8,
+                copied_bytes: 7,
+                is_frozen: true,
+                waits_for: Some("a backup".to_owned()),
+                waited: Duration::from_millis(6),
+            }],
             usage: vec![ReplicaUsage {
                 shard: ShardId(2),
                 bytes: 9,

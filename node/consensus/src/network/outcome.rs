@@ -235,6 +235,7 @@ fn refusal_to(refusal: Refusal) -> peer::Refusal {
     let none = peer::End {};
     let kind = match refusal {
         Refusal::NoPartition(at) => Kind::NoPartition(wire::partition_to(at)),
+        Refusal::Moving(at) => Kind::Moving(wire::partition_to(at)),
         Refusal::NoTopic(topic) => Kind::NoTopic(topic_to(topic)),
         Refusal::TopicExists(name) => Kind::TopicExists(name),
         Refusal::VersionMismatch { actual } => Kind::VersionMismatch(actual),
@@ -287,6 +288,7 @@ fn refusal_from(refusal: peer::Refusal) -> Result<Refusal, Malformed> {
     use peer::refusal::Kind;
     Ok(match refusal.kind.ok_or(Malformed("an empty refusal"))? {
         Kind::NoPartition(at) => Refusal::NoPartition(wire::partition_from(Some(&at))?),
+        Kind::Moving(at) => Refusal::Moving(wire::partition_from(Some(&at))?),
         Kind::NoTopic(topic) => Refusal::NoTopic(topic_from(&topic)?),
         Kind::TopicExists(name) => Refusal::TopicExists(name),
         Kind::VersionMismatch(actual) => Refusal::VersionMismatch { actual },

@@ -69,6 +69,25 @@ pub struct NodeReport {
     pub bucket: Option<BucketReport>,
     /// What teams use there, if that was asked.
     pub team_uses: Vec<(Team, SharedResource, u64)>,
+    /// The moves of partitions that it drives.
+    pub partition_moves: Vec<PartitionMoveReport>,
+}
+
+/// How far the move of a partition has come, as its source's leader knows.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PartitionMoveReport {
+    /// The move.
+    pub id: u64,
+    /// Bytes of the partition's segments.
+    pub bytes: u64,
+    /// Those of them that the target has.
+    pub copied_bytes: u64,
+    /// Whether the source has stopped serving the partition.
+    pub is_frozen: bool,
+    /// What holds the move up.
+    pub waits_for: Option<String>,
+    /// For how long something has.
+    pub waited: Duration,
 }
 
 /// The size and the growth of a replica.

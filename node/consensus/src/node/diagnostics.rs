@@ -12,7 +12,7 @@ use waymark_node_state::access::{SharedResource, Team};
 use waymark_node_state::share::ShareKey;
 use waymark_proto::ids::{NodeId, ShardId};
 
-use crate::network::{BucketReport, Note, ReplicaUsage, ShareCounts};
+use crate::network::{BucketReport, Note, PartitionMoveReport, ReplicaUsage, ShareCounts};
 use crate::replica::write_rate::WriteRates;
 
 /// Counters and notes for operators, since this node started.
@@ -40,6 +40,8 @@ pub(crate) struct Diagnostics {
     pub(crate) write_rates: Mutex<WriteRates>,
     /// The latest size and growth of each running replica.
     pub(crate) usage: Mutex<BTreeMap<ShardId, ReplicaUsage>>,
+    /// The moves of partitions that this node drives, by id.
+    pub(crate) partition_moves: Mutex<BTreeMap<u64, PartitionMoveReport>>,
     /// The locked and waiting records of the share partitions that this node leads.
     pub(crate) share_counts: Mutex<BTreeMap<ShareKey, ShareCounts>>,
     /// What stops those share partitions.

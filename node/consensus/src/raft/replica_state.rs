@@ -182,7 +182,8 @@ impl ReplicaState {
     fn store_effects(&self, effects: &[Effect]) {
         for effect in effects {
             match effect {
-                Effect::Append(batch) => self.store.append(batch.clone()),
+                Effect::Append(batch) | Effect::Copied(batch) => self.store.append(batch.clone()),
+                Effect::Dropped { at, index } => self.store.drop_copy(*at, *index),
                 Effect::Rewritten { generation, batch } => {
                     self.store.append_rewritten(*generation, batch.clone());
                 }
@@ -191,6 +192,8 @@ impl ReplicaState {
                 // The next checkpoint's rows record the change. The files stay until then.
                 Effect::LogStart { .. }
                 | Effect::Opened(_)
+                | Effect::Hidden(_)
+                | Effect::Resumed(_)
                 | Effect::GroupChanged(_)
                 | Effect::CatalogChanged
                 | Effect::LeaderChanged => {}

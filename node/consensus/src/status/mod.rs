@@ -4,6 +4,7 @@ mod bucket_probe;
 pub(crate) mod bucket_status;
 mod follower_lag;
 pub(crate) mod health_issues;
+mod move_reports;
 pub(crate) mod node_condition;
 pub(crate) mod offset_positions;
 pub(crate) mod raft_status;

@@ -70,6 +70,7 @@ pub(crate) async fn answer(
             true => context.diagnostics.team_uses.lock().clone(),
             false => Vec::new(),
         },
+        partition_moves: context.diagnostics.partition_moves.lock().values().cloned().collect(),
     }
 }
 

@@ -26,8 +26,7 @@ pub(crate) async fn measure(context: &NodeContext) {
             let write_rate =
                 (last_rate * (SMOOTHING - 1) + total.saturating_sub(last_total)) / SMOOTHING;
             totals.insert(shard, (total, write_rate));
-            let partitions: Vec<_> =
-                replica.read(|state| state.partitions().map(|(at, _)| at).collect());
+            let partitions: Vec<_> = replica.read(|state| state.stored_partitions().collect());
             let bytes = partitions.into_iter().map(|at| replica.store().stored_bytes(at)).sum();
             usage.insert(shard, ReplicaUsage { shard, bytes, write_rate, lacking: None });
         }

@@ -2,11 +2,13 @@
 
 use waymark_node_broker::admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
-    PoolLayout, ShardLayout,
+    PartitionMoveReason, PartitionMoveStage, PartitionMoveStatus, PoolLayout, ShardLayout,
+    TopicMoves,
 };
 use waymark_node_state::catalog::ShardLoss;
-use waymark_proto::failure::Failure;
+use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::NodeId;
+use waymark_proto::names::check_topic_name;
 use waymark_proto::v1;
 
 use crate::convert::cluster::{node, node_number};
@@ -31,12 +33,31 @@ pub(crate) fn change(request: v1::ChangeClusterRequest) -> Result<ClusterChange,
         }),
         request.cancel.map(|it| unsigned("cancel", it).map(ClusterChange::Cancel)),
         request.declare_lost.map(|id| node_id("declare_lost", id).map(ClusterChange::DeclareLost)),
+        request.spread_topic.map(|name| of_topic(name, TopicMoves::Spread)),
+        request.topic_replication.map(|given| {
+            of_topic(given.topic, TopicMoves::Replication(unsigned("factor", given.factor)?))
+        }),
+        request.move_partition.map(|v1::PartitionPlacement { topic, partition, nodes }| {
+            let nodes =
+                nodes.into_iter().map(|id| node_id("nodes", id)).collect::<Result<_, _>>()?;
+            of_topic(topic, TopicMoves::Place { partition, nodes })
+        }),
+        request
+            .cancel_moves
+            .map(|given| of_topic(given.topic, TopicMoves::Cancel(given.partition))),
     ];
     let mut given = given.into_iter().flatten();
     match (given.next(), given.next()) {
         (Some(change), None) => change,
         _ => Err(invalid("request", "must name exactly one change")),
     }
+}
+
+/// The name enters the history and the log, so it must be a legal one.
+fn of_topic(name: String, moves: TopicMoves) -> Result<ClusterChange, Failure> {
+    let checked = check_topic_name(&name);
+    checked.map_err(|error| Failure::new(FailureCode::InvalidTopicName, error.to_string()))?;
+    Ok(ClusterChange::Topic { name, moves })
 }
 
 fn node_id(field: &str, id: i32) -> Result<NodeId, Failure> {
@@ -67,6 +88,8 @@ pub(crate) fn layout(it: ClusterLayout) -> v1::ClusterLayout {
         obstacles: it.obstacles,
         settled: it.is_settled,
         losses: it.losses.into_iter().map(shard_loss).collect(),
+        partition_moves: it.partition_moves.into_iter().map(partition_move).collect(),
+        moving_topics: it.moving_topics,
         ..Default::default()
     }
 }
@@ -153,5 +176,36 @@ fn move_status(it: MoveStatus) -> v1::MoveStatus {
         copied_bytes: signed(it.copied_bytes),
         bytes_per_second: it.rate.map(signed),
         time_left_ms: signed(it.time_left.as_millis()),
+    }
+}
+
+fn partition_move(status: PartitionMoveStatus) -> v1::PartitionMoveStatus {
+    let reason = match status.reason {
+        PartitionMoveReason::Balance => v1::PartitionMoveReason::Balance,
+        PartitionMoveReason::Spread => v1::PartitionMoveReason::Spread,
+        PartitionMoveReason::Replication => v1::PartitionMoveReason::Replication,
+        PartitionMoveReason::Reassignment => v1::PartitionMoveReason::Reassignment,
+    };
+    let stage = match status.stage {
+        PartitionMoveStage::Planned => v1::PartitionMoveStage::Planned,
+        PartitionMoveStage::Copying => v1::PartitionMoveStage::Copying,
+        PartitionMoveStage::Waiting => v1::PartitionMoveStage::Waiting,
+        PartitionMoveStage::Switching => v1::PartitionMoveStage::Switching,
+        PartitionMoveStage::Cancelling => v1::PartitionMoveStage::Cancelling,
+    };
+    v1::PartitionMoveStatus {
+        id: status.id.map(signed),
+        topic: status.topic,
+        partition: status.at.partition.0,
+        from_shard: status.from_shard.0.cast_signed(),
+        to_shard: status.to_shard.0.cast_signed(),
+        from_nodes: status.from.into_iter().map(node_number).collect(),
+        to_nodes: status.to.into_iter().map(node_number).collect(),
+        reason: reason.into(),
+        stage: stage.into(),
+        bytes: signed(status.bytes),
+        copied_bytes: signed(status.copied_bytes),
+        waits_for: status.waits_for,
+        time_left_ms: signed(status.time_left.as_millis()),
     }
 }

@@ -24,12 +24,21 @@ const EMPTY_SHARD_PATIENCE: Duration = Duration::from_secs(3);
 const MOST_FAILURES: u32 = 16;
 const PAUSE: Duration = Duration::from_millis(250);
 
+fn moved_meanwhile() -> BackupError {
+    BackupError::Source(io::Error::other(
+        "a partition has moved to another shard meanwhile, or is paused on its way: see `waymark \
+         cluster moves`, and run the backup again",
+    ))
+}
+
 /// The cluster that is backed up.
 pub(super) struct LiveCluster {
     admin: Admin,
     bytes_per_second: Option<u64>,
     /// The time until which the bytes read so far use up the rate.
     busy_until: Mutex<Instant>,
+    /// The catalog of the checkpoints that are being copied.
+    catalog: Mutex<Option<Catalog>>,
 }
 
 pub(super) struct LiveShard<'a> {
@@ -43,14 +52,41 @@ pub(super) struct LiveShard<'a> {
 
 impl LiveCluster {
     pub(super) fn new(admin: Admin, bytes_per_second: Option<u64>) -> Self {
-        Self { admin, bytes_per_second, busy_until: Mutex::new(Instant::now()) }
+        Self {
+            admin,
+            bytes_per_second,
+            busy_until: Mutex::new(Instant::now()),
+            catalog: Mutex::default(),
+        }
+    }
+
+    /// Takes checkpoints that hold each partition once, in the shard that their catalog names. No
+    /// partition leaves a shard whose checkpoint is held, so each attempt keeps the last one's.
+    pub(super) async fn open_all(&self) -> Result<(ClusterId, Vec<LiveShard<'_>>), BackupError> {
+        let mut held = Vec::new();
+        for attempt in 1..=MOST_FAILURES {
+            let (cluster, shards) = self.open_once().await?;
+            let moved = shards.iter().map(|shard| self.has_moved_partition(&shard.manifest));
+            if !moved.collect::<Result<Vec<_>, _>>()?.contains(&true) {
+                return Ok((cluster, shards));
+            }
+            drop(std::mem::replace(&mut held, shards));
+            sleep(PAUSE * attempt).await;
+        }
+        Err(moved_meanwhile())
+    }
+
+    fn has_moved_partition(&self, manifest: &ShardManifest) -> Result<bool, BackupError> {
+        let (state, catalog) = (manifest.state()?, self.catalog.lock());
+        Ok(catalog.iter().any(|catalog| state.misplaced_partitions(catalog).next().is_some()))
     }
 
     /// Opens the catalog, and after it the shards that it lists. A restore relies on this order.
-    pub(super) async fn open_all(&self) -> Result<(ClusterId, Vec<LiveShard<'_>>), BackupError> {
+    async fn open_once(&self) -> Result<(ClusterId, Vec<LiveShard<'_>>), BackupError> {
         let first = self.open(ShardId::CATALOG, None).await?;
         let (cluster, state) = (first.reader.cluster, first.manifest.state()?);
         let catalog = state.catalog();
+        *self.catalog.lock() = catalog.cloned();
         let needed: BTreeSet<_> = catalog.into_iter().flat_map(Catalog::needed_shards).collect();
         let listed = catalog.into_iter().flat_map(Catalog::backed_up_shards);
         let opening = stream::iter(listed)
@@ -129,6 +165,9 @@ impl ShardSource for LiveShard<'_> {
         print_note!("note: shard {shard} continues from a newer checkpoint: {cause}");
         sleep(PAUSE * self.failures).await;
         let new = self.cluster.open(shard, Some(self.reader.cluster)).await?;
+        if self.cluster.has_moved_partition(&new.manifest)? {
+            return Err(moved_meanwhile());
+        }
         (self.reader, self.manifest) = (new.reader, new.manifest);
         Ok(())
     }

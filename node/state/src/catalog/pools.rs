@@ -1,5 +1,5 @@
 //! The pools: the shards that serve topics of one replication factor, and which of them gets the
-//! next partition. Never moves a partition.
+//! next partition.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,11 @@ impl Pool {
 }
 
 impl Catalog {
-    pub(super) fn create_pool(
+    /// Creates a pool unless it exists. A dry run calls this on a copy of the catalog.
+    ///
+    /// # Errors
+    /// If the shards do not fit the factor or the nodes.
+    pub fn create_pool(
         &mut self,
         replication: u32,
         shards: Vec<(Vec<ReplicaId>, NodeId)>,

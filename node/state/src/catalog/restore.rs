@@ -13,11 +13,12 @@ use waymark_node_base::mutants;
 use waymark_proto::ids::{ClusterId, ReplicaId, ShardId, TopicId, TopicPartition};
 
 use super::producer_ids::{PRODUCER_COUNTER_BITS, PRODUCER_SALT_BITS};
-use super::{Bootstrap, Catalog, TopicEntry, TopicPhase, Topology};
+use super::{Bootstrap, Catalog, PartitionMoves, TopicEntry, TopicPhase, Topology};
 use crate::command::NodeEntry;
 use crate::feature::Feature;
 use crate::groups::{Actor, ChangeKind, ExpelCause, GroupChange, GroupEntry, GroupReset};
 use crate::majority;
+use crate::moves::MoveRecords;
 use crate::reply::Refusal;
 use crate::shard::ShardState;
 use crate::tiering::BucketClaim;
@@ -81,6 +82,9 @@ impl RestoreTarget {
         };
         let catalog = catalog.filter(fits);
         let mut catalog = catalog.ok_or(Refusal::Misplaced("the backup lacks a shard"))?;
+        if states.values().any(|state| state.misplaced_partitions(&catalog).next().is_some()) {
+            return Err(Refusal::Misplaced("a partition moved while the backup ran"));
+        }
         catalog.shards.retain(|shard, _| states.contains_key(shard));
         let mut changes = RestoreChanges::default();
         catalog.rename(self.cluster);
@@ -180,7 +184,7 @@ impl Catalog {
 
     /// Returns the shards without which a backup is not whole: those with partitions or groups.
     pub fn needed_shards(&self) -> impl Iterator<Item = ShardId> {
-        self.shards_in_use().into_iter()
+        self.shards_with_data().into_iter()
     }
 
     /// Gives the cluster its new id, and producer ids above all that the old cluster has handed
@@ -203,6 +207,8 @@ impl Catalog {
         self.nodes = nodes.iter().map(|entry| (entry.node, entry.clone())).collect();
         self.incarnations.clear();
         self.topology = Topology::default();
+        self.partition_moves = PartitionMoves::default();
+        self.topics.values_mut().for_each(|topic| topic.past_shards.clear());
         self.pools.clear();
         let count = u32::try_from(self.nodes.len()).unwrap_or(u32::MAX);
         let mut turn = self.nodes.keys().map(|id| ReplicaId { node: *id, incarnation: 0 }).cycle();
@@ -224,8 +230,9 @@ impl Catalog {
 }
 
 impl ShardState {
-    /// Keeps only the catalog's partitions, with its settings. Abandons unfinished rewrites.
+    /// Keeps only the catalog's partitions, with its settings. Abandons rewrites and moves.
     fn follow(&mut self, catalog: &Catalog) {
+        self.partitions.moves = MoveRecords::default();
         self.partitions.by_id.retain(|at, partition| {
             let Some(topic) = catalog.topic_with(*at) else { return false };
             partition.settings.version = 0;

@@ -51,7 +51,8 @@ impl Catalog {
     fn close_all(&self, topic: &TopicEntry) -> Vec<(ShardId, Command)> {
         let close = |shard| (shard, Command::ClosePartitions { topic: topic.id });
         let forget = |shard: &ShardId| (*shard, Command::ForgetTopic { topic: topic.id });
-        let left = topic.by_shard().into_keys().filter(|shard| self.shards.contains_key(shard));
+        let touched = topic.by_present_or_past_shard().into_keys();
+        let left = touched.filter(|shard| self.shards.contains_key(shard));
         left.map(close).chain(self.slot_shards.iter().map(forget)).collect()
     }
 

@@ -1,6 +1,6 @@
 //! One topic as the catalog knows it. Never knows what its partitions hold.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_proto::ids::{PartitionId, ShardId, TopicId};
 
@@ -28,7 +28,7 @@ pub struct TopicEntry {
     pub id: TopicId,
     /// Its name.
     pub name: String,
-    /// Its replication factor, which names its pool.
+    /// The lowest replication factor of its shards, which names the pool for new partitions.
     pub replication: u32,
     /// Configuration that differs from the defaults, as given, by key.
     pub configs: BTreeMap<String, String>,
@@ -38,6 +38,8 @@ pub struct TopicEntry {
     pub config: TopicConfig,
     /// Partition p lives in `partition_shards[p]`.
     pub partition_shards: Vec<ShardId>,
+    /// Both ends of every move so far, each with the partitions that it may have held.
+    pub past_shards: BTreeMap<ShardId, BTreeSet<i32>>,
     /// Its current phase.
     pub phase: TopicPhase,
     /// Raised by each change, from 1.
@@ -96,6 +98,16 @@ impl TopicEntry {
         let mut shards: BTreeMap<ShardId, Vec<i32>> = BTreeMap::new();
         for (partition, shard) in (0_i32..).zip(&self.partition_shards) {
             shards.entry(*shard).or_default().push(partition);
+        }
+        shards
+    }
+
+    /// Like [`Self::by_shard`], but with every shard that may ever have held a partition.
+    #[must_use]
+    pub fn by_present_or_past_shard(&self) -> BTreeMap<ShardId, BTreeSet<i32>> {
+        let mut shards = self.past_shards.clone();
+        for (shard, partitions) in self.by_shard() {
+            shards.entry(shard).or_default().extend(partitions);
         }
         shards
     }

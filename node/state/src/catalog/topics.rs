@@ -66,6 +66,7 @@ impl Catalog {
             defaults,
             config,
             partition_shards,
+            past_shards: BTreeMap::new(),
             phase: TopicPhase::Creating,
             version: 1,
             created_ms: spec.time_ms,
@@ -105,6 +106,7 @@ impl Catalog {
         keys: KeySet,
         expected_version: Option<u64>,
     ) -> Result<Reply, Refusal> {
+        let replication = self.lowest_factor(id).ok_or(Refusal::NoTopic(id))?;
         let topic = self.live_topic(id)?;
         if expected_version.is_some_and(|expected| expected != topic.version) {
             return Err(Refusal::VersionMismatch { actual: topic.version });
@@ -116,7 +118,7 @@ impl Catalog {
                 None => configs.remove(&key),
             };
         }
-        let config = check_config(&topic.defaults, &configs, keys, topic.replication)?;
+        let config = check_config(&topic.defaults, &configs, keys, replication)?;
         let allowed = config.check_change_from(&topic.config);
         allowed.map_err(|error| Refusal::Invalid(error.to_string()))?;
         if configs == topic.configs {
@@ -139,8 +141,15 @@ impl Catalog {
             return Ok(reply(topic));
         }
         self.check_growth(id, count)?;
-        let pool = self.pools.get_mut(&replication).ok_or(Refusal::NoPool(replication))?;
-        let placed = pool.next_shards(more);
+        let moved = self.topics.get(&id).filter(|topic| !topic.past_shards.is_empty());
+        let placed = match (self.pools.get_mut(&replication), moved) {
+            (Some(pool), _) => pool.next_shards(more),
+            // An operator has given it a factor that no pool has.
+            (None, Some(topic)) => {
+                topic.partition_shards.iter().copied().cycle().take(more).collect()
+            }
+            (None, None) => return Err(Refusal::NoPool(replication)),
+        };
         self.live_topic(id)?.partition_shards.extend(placed);
         Ok(self.changed(id))
     }
@@ -170,6 +179,7 @@ impl Catalog {
         let (deleting, name) = (reply(topic), topic.name.clone());
         self.names.remove(&name);
         self.note_topic(id);
+        self.forget_moves_of(id);
         if let Some(first_epoch) = successor_epoch {
             self.note_successor(name, first_epoch);
         }

@@ -68,6 +68,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
         CatalogCommand::AlterGroup { group, ops } => super::share::stored_alter_group(group, ops),
         CatalogCommand::Schema(entry) => Kind::Schema(schemas::stored_entry(entry)),
         CatalogCommand::Standby(entry) => Kind::Standby(super::standby::stored_entry(entry)),
+        CatalogCommand::PartitionMove(change) => super::partition_moves::stored_change(change),
         CatalogCommand::AuditTopic(change) => super::audit_topic::stored_change(*change),
         CatalogCommand::Audited(record, command) => Kind::Audited(audited(record, command)),
         CatalogCommand::AuditedFairly(record, inner) => Kind::AuditedFairly(audited(record, inner)),
@@ -323,6 +324,7 @@ impl fmt::Display for CatalogCommand {
             Self::Access(_) => f.write_str("change ACLs, a user or a quota"),
             Self::Topology(_) => f.write_str("change the nodes or the homes of replicas"),
             Self::Standby(entry) => write!(f, "change the pair in term {}", entry.term),
+            Self::PartitionMove(_) => f.write_str("change the moves of partitions"),
             Self::AuditTopic(_) => f.write_str("change the state of the audit topic"),
             Self::Audited(_, command) | Self::AuditedFairly(_, command) => command.fmt(f),
             Self::AllocateProducerIds { node, count } => {

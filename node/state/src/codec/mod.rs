@@ -13,6 +13,7 @@ mod compaction;
 pub(crate) mod group_commands;
 pub(crate) mod group_values;
 pub(crate) mod mirror;
+pub(crate) mod partition_moves;
 pub(crate) mod rotation;
 pub(crate) mod schemas;
 mod shard_commands;
@@ -148,6 +149,26 @@ fn unknown_kind(payload: &[u8]) -> DecodeError {
     }
 }
 
+/// The pattern of the kinds that only shard 0 knows.
+#[rustfmt::skip]
+macro_rules! of_catalog {
+    () => {
+        Kind::CreateTopicWithLargeMessageLimit(_) | Kind::AlterTopicWithLargeMessageLimit(_)
+        | Kind::CreateTopicWithCompaction(_) | Kind::CreateTopicWithKafkaKeys(_) | Kind::Topology(_)
+        | Kind::AlterTopicWithCompaction(_) | Kind::CreateTopicWithReadOnly(_) | Kind::CreatePool(_)
+        | Kind::AlterTopicWithKafkaKeys(_) | Kind::DeleteTopicKeepingEpoch(_) | Kind::MirrorTopic(_)
+        | Kind::CreateTopicWithSchemas(_) | Kind::AlterTopicWithReadOnly(_) | Kind::AddPartitions(_)
+        | Kind::CreateTopicWithTiering(_) | Kind::AlterTopicWithSchemas(_) | Kind::ReplaceReplica(_)
+        | Kind::AlterTopicWithTiering(_) | Kind::AllocateProducerIds(_) | Kind::ActivateFeatures(_)
+        | Kind::AlterTopicDefaults(_) | Kind::ReplicaReplaced(_) | Kind::AuditedFairly(_)
+        | Kind::FoundCluster(_) | Kind::ScatterSlots(_) | Kind::PreferLeader(_) | Kind::ShardBorn(_)
+        | Kind::CreateTopic(_) | Kind::DeleteTopic(_) | Kind::ClaimBucket(_) | Kind::AlterTopic(_)
+        | Kind::AlterGroup(_) | Kind::AuditTopic(_) | Kind::TopicStep(_) | Kind::AdmitDisk(_)
+        | Kind::Standby(_) | Kind::Audited(_) | Kind::Schema(_) | Kind::Access(_)
+        | Kind::PartitionMoveChange(_)
+    };
+}
+
 /// Has no wildcard arm, so that a new kind does not compile without its decoder.
 fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
     match kind {
@@ -189,26 +210,15 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::FenceLetters(entry) => share::fence_letters(entry).map(Command::Share),
         Kind::ShareTopicSizes(entry) => share::topic_sizes(entry).map(Command::Share),
         Kind::Coordinator(it) => transactions::coordinator(it),
+        Kind::AddShards(entry) => transactions::add_shards(entry),
+        Kind::PartitionMove(entry) => partition_moves::entry(entry).map(Command::PartitionMove),
         Kind::ExpireTransactionalIds(it) => Ok(transactions::expire_ids(it)),
         Kind::ForgetTransactionalIds(stored) => Ok(transactions::forget_ids(stored)),
         Kind::SkipLostValues(stored) => Ok(Command::SkipLostValues { skipped: stored.skipped }),
         Kind::CommitInTransaction(it) => shard_commands::commit_in_transaction(it),
         Kind::Marker(it) => transactions::marker(it),
         Kind::ForgetTopic(it) => Ok(Command::ForgetTopic { topic: values::topic(&it.topic_id)? }),
-        #[rustfmt::skip]
-        Kind::CreateTopicWithLargeMessageLimit(_) | Kind::AlterTopicWithLargeMessageLimit(_)
-        | Kind::CreateTopicWithCompaction(_) | Kind::CreateTopicWithKafkaKeys(_) | Kind::Topology(_)
-        | Kind::AlterTopicWithCompaction(_) | Kind::CreateTopicWithReadOnly(_) | Kind::CreatePool(_)
-        | Kind::AlterTopicWithKafkaKeys(_) | Kind::DeleteTopicKeepingEpoch(_) | Kind::MirrorTopic(_)
-        | Kind::CreateTopicWithSchemas(_) | Kind::AlterTopicWithReadOnly(_) | Kind::AddPartitions(_)
-        | Kind::CreateTopicWithTiering(_) | Kind::AlterTopicWithSchemas(_) | Kind::ReplaceReplica(_)
-        | Kind::AlterTopicWithTiering(_) | Kind::AllocateProducerIds(_) | Kind::ActivateFeatures(_)
-        | Kind::AlterTopicDefaults(_) | Kind::ReplicaReplaced(_) | Kind::AuditedFairly(_)
-        | Kind::FoundCluster(_) | Kind::ScatterSlots(_) | Kind::PreferLeader(_) | Kind::ShardBorn(_)
-        | Kind::CreateTopic(_) | Kind::DeleteTopic(_) | Kind::ClaimBucket(_) | Kind::AlterTopic(_)
-        | Kind::AlterGroup(_) | Kind::AuditTopic(_) | Kind::TopicStep(_) | Kind::AdmitDisk(_)
-        | Kind::Standby(_) | Kind::Audited(_) | Kind::Schema(_) | Kind::Access(_)
-        => from_catalog_kind(kind).map(Command::Catalog),
+        of_catalog!() => from_catalog_kind(kind).map(Command::Catalog),
     }
 }
 
@@ -228,6 +238,7 @@ fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
         Kind::AlterTopicWithSchemas(entry) => alter(entry, KeySet::Schemas)?,
         Kind::MirrorTopic(entry) => mirror::change(entry)?,
         Kind::Standby(entry) => Catalog::Standby(standby::entry(entry)?),
+        Kind::PartitionMoveChange(entry) => Catalog::PartitionMove(partition_moves::change(entry)?),
         Kind::CreateTopicWithReadOnly(entry) => create(entry, KeySet::ReadOnly)?,
         Kind::AlterTopicWithReadOnly(entry) => alter(entry, KeySet::ReadOnly)?,
         Kind::FoundCluster(it) => catalog_commands::bootstrap(it)?,
@@ -309,6 +320,7 @@ impl fmt::Display for Command {
                 write!(f, "delete {} offsets of group {group:?}", partitions.len())
             }
             Self::Share(_) => f.write_str("change share partitions"),
+            Self::PartitionMove(entry) => write!(f, "take a step of move {}", entry.id),
             Self::Mirror(_) => f.write_str("import from another cluster"),
             Self::Transaction(_) => f.write_str("take a step of a transaction"),
             Self::ForgetTransactionalIds { ids, .. } => {

@@ -39,6 +39,7 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
         Command::AlterPartitions { topic, settings } => stored_alter(*topic, settings),
         Command::Share(entry) => super::share::to_stored(entry),
         Command::Mirror(entry) => mirror::to_stored(entry),
+        Command::PartitionMove(entry) => super::partition_moves::stored_entry(entry),
         Command::ClosePartitions { topic } => {
             Kind::ClosePartitions(stored::ClosePartitions { topic_id: topic_bytes(*topic) })
         }

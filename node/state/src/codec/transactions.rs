@@ -93,6 +93,17 @@ pub(super) fn write(stored: StoredTransactionalWrite) -> Result<TransactionalWri
     Ok(TransactionalWrite { id, producer, number, is_first_of_epoch, as_of })
 }
 
+pub(super) fn add_shards(stored: stored::AddShardsEntry) -> Result<Command, DecodeError> {
+    let step = CoordinatorStep::AddShards {
+        producer: producer(stored.producer)?,
+        number: stored.number,
+        shards: stored.shards.into_iter().map(ShardId).collect(),
+    };
+    let stored::AddShardsEntry { transactional_id: id, time_ms, spare_producer_id, .. } = stored;
+    let entry = CoordinatorEntry { id, time_ms, spare_producer_id, step };
+    Ok(Command::Transaction(TransactionEntry::Coordinator(entry)))
+}
+
 pub(super) fn stored_coordinator(entry: &CoordinatorEntry) -> Kind {
     let step = match entry.step {
         CoordinatorStep::Init { known, timeout_ms, ref client } => Step::Init(Init {
@@ -101,6 +112,16 @@ pub(super) fn stored_coordinator(entry: &CoordinatorEntry) -> Kind {
             client_id: client.client_id.clone(),
             address: client.address.clone(),
         }),
+        CoordinatorStep::AddShards { producer, number, ref shards } => {
+            return Kind::AddShards(stored::AddShardsEntry {
+                transactional_id: entry.id.clone(),
+                time_ms: entry.time_ms,
+                spare_producer_id: entry.spare_producer_id,
+                producer: Some(stored_producer(producer)),
+                number,
+                shards: shards.iter().map(|shard| shard.0).collect(),
+            });
+        }
         CoordinatorStep::Register(ref it) => Step::Register(Register {
             producer: Some(stored_producer(it.producer)),
             scope: Some(stored_scope(&it.scope)),

@@ -2,6 +2,7 @@
 
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicId};
 
+use super::partition_moves::PartitionMoveChange;
 use super::topology::TopologyChange;
 use crate::access::{AccessChange, AuditRecord};
 use crate::feature::Features;
@@ -188,6 +189,8 @@ pub enum CatalogCommand {
     },
     /// Change the nodes, or the homes of replicas.
     Topology(TopologyChange),
+    /// Change which partitions move between shards.
+    PartitionMove(PartitionMoveChange),
     /// Apply another command and, if it changes anything, add a record to the history.
     Audited(AuditRecord, Box<CatalogCommand>),
     /// The same, but a full history drops a change of its busiest principal, not its oldest.

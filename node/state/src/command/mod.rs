@@ -2,18 +2,21 @@
 //! the state has no other input (S16, S18). Never applies a command.
 
 mod catalog;
+mod partition_moves;
 mod topology;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 pub use catalog::{CatalogCommand, NodeEntry, ShardEntry};
+pub use partition_moves::{PartitionMoveChange, PartitionMoveReason};
 pub use topology::{MoveReason, NodeInfo, PlannedMove, TopologyChange};
 use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::compaction::{CompactionEntry, CompactionSettings};
 use super::groups::{Actor, GroupEntry};
 use super::mirror::MirrorEntry;
+use super::moves::PartitionMoveEntry;
 use super::producer::SequenceRule;
 use super::retention_holds::Hold;
 use super::share::ShareEntry;
@@ -95,6 +98,8 @@ pub enum Command {
     Mirror(MirrorEntry),
     /// Change the delivery state of share groups.
     Share(ShareEntry),
+    /// Take a step in the move of a partition from or to this shard.
+    PartitionMove(PartitionMoveEntry),
     /// Make room for new transactional ids. One that was used in the meantime stays.
     ForgetTransactionalIds {
         /// The ids.

@@ -171,6 +171,7 @@ impl Rewrite {
             index: entry.index,
             term: entry.term,
             starts_segment: base_offset == self.base,
+            generation: self.generation,
             stamp: stamp(whole, base_offset, leader_epoch),
             body: whole.slice(STAMP_LEN..),
             payload_at: None,

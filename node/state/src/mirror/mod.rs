@@ -50,7 +50,7 @@ impl ShardState {
     ) -> Result<(), Refusal> {
         let entry = self.append_at(at, import.time_ms);
         let partition = self.partitions.by_id.get_mut(&import.at);
-        let partition = partition.ok_or(Refusal::NoPartition(import.at))?;
+        let partition = partition.ok_or_else(|| self.partitions.moves.missing(import.at))?;
         let epoch_base = partition.epoch_base;
         partition.import(import, &entry, effects)?;
         self.partitions.has_raised_epoch |= partition.epoch_base != epoch_base;
@@ -64,7 +64,8 @@ impl ShardState {
         link: u64,
         end: i64,
     ) -> Result<Reply, Refusal> {
-        let partition = self.partitions.by_id.get_mut(&at).ok_or(Refusal::NoPartition(at))?;
+        let partition =
+            self.partitions.by_id.get_mut(&at).ok_or_else(|| self.partitions.moves.missing(at))?;
         partition.progress_under(link)?.unverified_below.take_if(|below| *below <= end);
         self.partitions.dirty.insert(at);
         Ok(Reply::Done)

@@ -1,6 +1,7 @@
 //! Encodes all rows of a state, dirty or not, so that replicas can be compared. Works in chunks, so
 //! that other tasks can run while a large state is encoded. Never modifies a live state.
 
+use bytes::Bytes;
 use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 
 use crate::access::AccessRow;
@@ -42,6 +43,10 @@ enum About {
     SharePartition(ShareKey),
     GroupConfigs(String),
     Pairing(PairingKey),
+    MoveRecord(TopicPartition),
+    Carried(TopicPartition, Bytes),
+    PartitionMoves(TopicPartition),
+    Placement,
 }
 
 impl ShardState {
@@ -66,6 +71,10 @@ impl ShardState {
             let bundles = partition.remote.iter().flat_map(|remote| &remote.bundles);
             all.extend(bundles.map(|bundle| About::Bundle(*at, bundle.base_offset)));
         }
+        for (at, record) in self.move_records() {
+            all.push(About::MoveRecord(at));
+            all.extend(record.rows.keys().map(|key| About::Carried(at, key.clone())));
+        }
         all.extend(self.deleted.topics.keys().map(|topic| About::Deleted(*topic)));
         self.all_of_groups(&mut all);
         self.all_of_transactions(&mut all);
@@ -82,6 +91,9 @@ impl ShardState {
             all.extend(catalog.schemas.rows().map(About::Registry));
             all.extend(catalog.group_configs.keys().cloned().map(About::GroupConfigs));
             all.extend(catalog.pairing.rows().map(About::Pairing));
+            let moves = &catalog.partition_moves;
+            all.extend(moves.partitions().into_iter().map(About::PartitionMoves));
+            all.extend(moves.has_placement().then_some(About::Placement));
         }
         all
     }
@@ -118,6 +130,8 @@ impl ShardState {
             (About::Partition(at), _) => self.partitions.dirty.extend([at]),
             (About::Producer(at, id), _) => self.partitions.dirty_producers.extend([(at, id)]),
             (About::Bundle(at, base), _) => self.partitions.dirty_bundles.extend([(at, base)]),
+            (About::MoveRecord(at), _) => self.partitions.moves.dirty.extend([at]),
+            (About::Carried(at, key), _) => self.partitions.moves.dirty_rows.extend([(at, key)]),
             (About::Deleted(topic), _) => self.deleted.dirty.extend([topic]),
             (About::Offset(name, at), _) => {
                 groups.offsets.dirty.entry(name).or_default().extend([at]);
@@ -150,6 +164,10 @@ impl ShardState {
             (About::Topology, Some(catalog)) => catalog.dirty.topology = true,
             (About::Registry(row), Some(catalog)) => catalog.schemas.dirty.extend([row]),
             (About::Pairing(row), Some(catalog)) => catalog.pairing.dirty.extend([row]),
+            (About::PartitionMoves(at), Some(catalog)) => {
+                catalog.partition_moves.dirty.extend([at])
+            }
+            (About::Placement, Some(catalog)) => catalog.partition_moves.is_placement_dirty = true,
             // Only shard 0 lists them.
             (_, None) => {}
         }

@@ -49,6 +49,10 @@ pub(super) const STAGED: u8 = 44;
 pub(super) const COPIED_DEFAULTS: u8 = 45;
 pub(super) const COPIED_TOPIC: u8 = 46;
 pub(super) const COPIED_ERASURE: u8 = 47;
+pub(super) const MOVE_RECORD: u8 = 48;
+pub(super) const CARRIED_ROW: u8 = 49;
+pub(super) const PARTITION_MOVES: u8 = 50;
+pub(super) const PLACEMENT: u8 = 51;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);
@@ -134,6 +138,10 @@ impl<'a> KeyReader<'a> {
 
     pub(super) fn uint64(&mut self) -> Result<u64, RowError> {
         Ok(u64::from_be_bytes(self.array()?))
+    }
+
+    pub(super) fn rest(&mut self) -> &'a [u8] {
+        std::mem::take(&mut self.rest)
     }
 
     pub(super) fn text(&mut self) -> Result<&'a str, RowError> {

@@ -41,6 +41,10 @@
 //! | 41 | – | the role and the term in a pair | shard 0, from the first pair on |
 //! | 42 | source, mirror | its last report | shard 0, until newer reports evict it |
 //! | 43, 44 | a row of the main cluster | its value, or its change | shard 0, until the promotion, or the import's end |
+//! | 48 | topic, partition | its newest move from or to this shard | until the topic is deleted |
+//! | 49 | topic, partition, a key | a row of a hidden copy | until that is installed or dropped |
+//! | 50 | topic, partition | its running and its queued move | shard 0, until they end |
+//! | 51 | – | the placed shards, and the throttle | shard 0, while there is either |
 //!
 //! Tags from 64 upward are reserved for other layers.
 
@@ -57,9 +61,11 @@ mod group_history;
 mod incarnations;
 mod key;
 mod leaders;
+mod move_record;
 mod offset;
 mod pairing;
 mod partition;
+mod partition_moves;
 mod partition_transactions;
 mod producer;
 mod rotation;
@@ -141,9 +147,11 @@ impl ShardState {
         if let Some(state) = &mut self.catalog {
             schemas::drain(&mut state.schemas, &mut rows);
             pairing::drain(&mut state.pairing, &mut rows);
+            partition_moves::drain(&mut state.partition_moves, &mut rows);
         }
         share::drain(self, &mut rows);
         bundle::drain(&mut self.partitions, &mut rows);
+        move_record::drain(&mut self.partitions.moves, &mut rows);
         if self.catalog.is_some() {
             // Access control has a second range of tags, above all others.
             rows.sort_by(|one, other| one.key.cmp(&other.key));
@@ -187,6 +195,12 @@ impl ShardState {
                 transactions::load(self, *tag, key, value)
             }
             (key::SHARE_PARTITION, _) => share::load(&mut self.shares, key, value),
+            (key::MOVE_RECORD | key::CARRIED_ROW, _) => {
+                move_record::load(&mut self.partitions.moves, *tag, key, value)
+            }
+            (key::PARTITION_MOVES | key::PLACEMENT, Some(state)) => {
+                partition_moves::load(&mut state.partition_moves, *tag, key, value)
+            }
             (key::GROUP_CONFIGS, Some(state)) => share::load_configs(state, key, value),
             (key::CATALOG, Some(state)) => catalog::load(state, key, value),
             (key::TOPIC, Some(state)) => topic::load(state, key, value),

@@ -7,8 +7,8 @@ use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::stored::{self, PartitionRow};
 
-use super::key::{KeyReader, KeyWriter, PARTITION, read_key};
-use super::{RowError, compaction, partition_transactions, read, row};
+use super::key::{KeyReader, KeyWriter, MOVE_RECORD, PARTITION, read_key};
+use super::{RowError, compaction, move_record, partition_transactions, read, row};
 use crate::codec::mirror::{progress, stored_progress};
 use crate::codec::values::{settings, stored_settings};
 use crate::compaction::Rewrite;
@@ -37,12 +37,17 @@ pub struct PartitionExtent {
     pub segment_max_timestamp: i64,
     /// The segment that compaction is writing.
     pub rewrite: Option<Rewrite>,
+    /// Whether it is the frozen or the arriving copy of a move.
+    pub is_hidden: bool,
 }
 
 impl PartitionExtent {
     /// Parses a row. Returns `None` if it is malformed or belongs to another family.
     #[must_use]
     pub fn of(key: &[u8], value: &[u8]) -> Option<Self> {
+        if let Some(key) = key.strip_prefix(&[MOVE_RECORD]) {
+            return Self::of_hidden_copy(key, value);
+        }
         let at = read_key(FAMILY, key.strip_prefix(&[PARTITION])?, KeyReader::partition).ok()?;
         let row: PartitionRow = read(FAMILY, value).ok()?;
         let offloaded_to = row.remote.map(|remote| remote.local_start_offset);
@@ -56,6 +61,21 @@ impl PartitionExtent {
             segment_bytes: row.segment_bytes,
             segment_max_timestamp: row.segment_max_timestamp,
             rewrite: row.compaction.and_then(|it| compaction::from_stored(it).rewrite),
+            is_hidden: false,
+        })
+    }
+
+    fn of_hidden_copy(key: &[u8], value: &[u8]) -> Option<Self> {
+        let (at, record) = move_record::decode(key, value).ok()?;
+        record.log.map(|log| Self {
+            at,
+            local_start: log.start,
+            next_offset: log.end,
+            segment_base: log.segment_base,
+            segment_bytes: log.segment_bytes,
+            segment_max_timestamp: log.segment_max_timestamp,
+            rewrite: None,
+            is_hidden: true,
         })
     }
 }
@@ -98,6 +118,7 @@ fn to_stored(partition: &Partition) -> PartitionRow {
         transactions: partition.transactions.as_deref().map(partition_transactions::to_stored),
         mirror: partition.mirror.as_deref().map(stored_progress),
         remote: partition.remote.as_deref().map(remote_log_row),
+        generation: partition.generation,
     }
 }
 
@@ -120,6 +141,7 @@ fn remote_log_row(remote: &RemoteLog) -> stored::RemoteLogRow {
         local_start_offset: remote.local_start,
         damaged: stored_ranges(&remote.damaged),
         given_up: stored_ranges(&remote.given_up),
+        generation_base: remote.generation_base,
     }
 }
 
@@ -129,6 +151,7 @@ fn remote_log(row: stored::RemoteLogRow) -> RemoteLog {
         local_start: row.local_start_offset,
         damaged: ranges(row.damaged),
         given_up: ranges(row.given_up),
+        generation_base: row.generation_base,
         ..RemoteLog::default()
     }
 }
@@ -190,6 +213,7 @@ pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Res
             opened_ms: message.segment_opened_ms,
             max_timestamp: message.segment_max_timestamp,
         },
+        generation: message.generation,
         epochs: message.epochs.into_iter().map(epoch).collect(),
         max_timestamp: message.max_timestamp,
         producers: BTreeMap::new(),

@@ -30,8 +30,8 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
 
 /// Gives the pools their shards, once all are loaded.
 pub(super) fn complete(catalog: &mut Catalog) {
-    let unopened = &catalog.topology.unopened;
-    for shard in catalog.shards.values().filter(|it| !unopened.contains(&it.shard)) {
+    let in_no_pool = &catalog.topology.unopened | &catalog.partition_moves.placed;
+    for shard in catalog.shards.values().filter(|entry| !in_no_pool.contains(&entry.shard)) {
         catalog.pools.entry(shard.replication).or_default().shards.push(shard.shard);
     }
 }

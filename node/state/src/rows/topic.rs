@@ -1,7 +1,9 @@
 //! The rows of topics: tag 6, topic, on shard 0.
 
+use std::collections::BTreeSet;
+
 use waymark_proto::ids::ShardId;
-use waymark_proto::stored::TopicRow;
+use waymark_proto::stored::{StoredPastShard, TopicRow};
 
 use super::key::{KeyReader, KeyWriter, TOPIC, read_key};
 use super::{RowError, read, row};
@@ -21,6 +23,10 @@ pub(super) fn drain(catalog: &mut Catalog, rows: &mut Vec<Row>) {
 }
 
 fn to_stored(topic: &TopicEntry) -> TopicRow {
+    let past = |(shard, partitions): (&ShardId, &BTreeSet<i32>)| StoredPastShard {
+        shard: shard.0,
+        partitions: partitions.iter().copied().collect(),
+    };
     TopicRow {
         name: topic.name.clone(),
         replication: topic.replication,
@@ -36,6 +42,7 @@ fn to_stored(topic: &TopicEntry) -> TopicRow {
         created_ms: topic.created_ms,
         creator: topic.creator.clone(),
         mirror: topic.mirror.as_ref().map(stored_topic_mirror),
+        past_shards: topic.past_shards.iter().map(past).collect(),
     }
 }
 
@@ -58,6 +65,7 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
         (defaults, config)
     };
     let malformed = |source| RowError::Value { family: FAMILY, source };
+    let past = |past: StoredPastShard| (ShardId(past.shard), BTreeSet::from_iter(past.partitions));
     let entry = TopicEntry {
         id,
         defaults,
@@ -66,6 +74,7 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
         replication: message.replication,
         configs,
         partition_shards: message.partition_shards.into_iter().map(ShardId).collect(),
+        past_shards: message.past_shards.into_iter().map(past).collect(),
         phase,
         version: message.version,
         created_ms: message.created_ms,

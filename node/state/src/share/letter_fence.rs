@@ -19,7 +19,7 @@ impl ShardState {
     ) -> Result<(), Refusal> {
         let LetterBatch { destination, producer_id, producer_epoch, .. } = *batch;
         let partition = self.partitions.by_id.get_mut(&destination);
-        let partition = partition.ok_or(Refusal::NoPartition(destination))?;
+        let partition = partition.ok_or_else(|| self.partitions.moves.missing(destination))?;
         let known = partition.producers.get(&producer_id);
         if let Some(known) = known.filter(|known| known.epoch >= producer_epoch) {
             let is_stored =

@@ -42,11 +42,7 @@ impl SharePartitions {
                 Effect::LogStart { at, offset } => {
                     self.change_all_of(*at, |share| share.trim(*offset));
                 }
-                Effect::Closed(at) => {
-                    for key in self.mark_all_of(*at) {
-                        self.by_key.remove(&key);
-                    }
-                }
+                Effect::Closed(at) => drop(self.take_all_of(*at)),
                 _ => {}
             }
         }
@@ -71,6 +67,11 @@ impl SharePartitions {
         for key in self.mark_all_of(at) {
             self.by_key.entry(key).and_modify(&change);
         }
+    }
+
+    /// Removes every group's progress in a partition, and returns it.
+    pub(crate) fn take_all_of(&mut self, at: TopicPartition) -> BTreeMap<ShareKey, SharePartition> {
+        self.mark_all_of(at).iter().filter_map(|key| self.by_key.remove_entry(key)).collect()
     }
 
     /// Marks the share partitions of a partition as changed, and returns them.
@@ -98,8 +99,11 @@ impl ShardState {
     pub(crate) fn apply_share(&mut self, at: EntryAt, entry: ShareEntry) -> Reply {
         match entry {
             ShareEntry::Open(items) => {
+                let mut partitions = items.iter().map(|opening| opening.key.at);
+                let moving = partitions
+                    .find(|at| self.partition(*at).is_none() && self.move_record(*at).is_some());
                 items.into_iter().for_each(|opening| self.open_share(opening));
-                Reply::Done
+                moving.map_or(Reply::Done, |at| Reply::Refused(Refusal::Moving(at)))
             }
             ShareEntry::Settle(items) => {
                 let settle = |settlement| self.settle_share(at.leader_id(), settlement);
@@ -146,7 +150,11 @@ impl ShardState {
 
     fn settle_share(&mut self, leader: LeaderId, settlement: Settlement) -> Result<(), Refusal> {
         let key = settlement.key;
-        let partition = self.partitions.by_id.get(&key.at).ok_or(Refusal::NoPartition(key.at))?;
+        let partition = self
+            .partitions
+            .by_id
+            .get(&key.at)
+            .ok_or_else(|| self.partitions.moves.missing(key.at))?;
         // Locks end with their leader and with their epoch, and others may hold the records now.
         let is_same_leader = settlement.leader == leader || mutants::planted!("old-term-settles");
         let share = self.shares.by_key.get_mut(&key);

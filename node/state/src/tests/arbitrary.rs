@@ -489,7 +489,8 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
     let shares = super::arbitrary_shares::command();
     let tiering = super::arbitrary_tiering::command();
     prop_oneof![
-        12 => of_shard(), 8 => of_catalog(), 3 => mirror, 2 => schemas, 3 => shares, 3 => tiering
+        12 => of_shard(), 8 => of_catalog(), 3 => mirror, 2 => schemas, 3 => shares, 3 => tiering,
+        6 => super::arbitrary_moves::command(),
     ]
 }
 

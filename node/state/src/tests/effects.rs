@@ -44,7 +44,7 @@ fn change(state: &mut ShardState, at: EntryAt, command: Bytes) -> u32 {
     };
     for effect in applied.effects {
         match effect {
-            Effect::Append(batch) | Effect::Rewritten { batch, .. } => {
+            Effect::Append(batch) | Effect::Copied(batch) | Effect::Rewritten { batch, .. } => {
                 add(&batch.base_offset.to_le_bytes());
                 add(&batch.next_offset.to_le_bytes());
                 add(&[u8::from(batch.starts_segment)]);
@@ -53,8 +53,14 @@ fn change(state: &mut ShardState, at: EntryAt, command: Bytes) -> u32 {
             }
             Effect::Swap { generation, .. } => add(&generation.to_le_bytes()),
             Effect::LogStart { offset, .. } => add(&offset.to_le_bytes()),
-            Effect::Opened(at) | Effect::Closed(at) => add(at.to_string().as_bytes()),
-            Effect::GroupChanged(_) | Effect::CatalogChanged | Effect::LeaderChanged => {}
+            Effect::Opened(at) | Effect::Closed(at) | Effect::Dropped { at, .. } => {
+                add(at.to_string().as_bytes());
+            }
+            Effect::GroupChanged(_)
+            | Effect::CatalogChanged
+            | Effect::LeaderChanged
+            | Effect::Hidden(_)
+            | Effect::Resumed(_) => {}
         }
     }
     let mut rows = state.drain_rows();

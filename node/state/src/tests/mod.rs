@@ -11,6 +11,7 @@ pub(crate) mod arbitrary;
 mod arbitrary_audit;
 mod arbitrary_defaults;
 mod arbitrary_mirror;
+mod arbitrary_moves;
 mod arbitrary_schemas;
 mod arbitrary_shares;
 mod arbitrary_standby;

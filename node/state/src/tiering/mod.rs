@@ -28,6 +28,9 @@ pub struct RemoteLog {
     pub revision: u64,
     /// No segment holds a lower offset.
     pub(crate) local_start: i64,
+    /// A new bundle's generation is this plus the index of its entry. Each move raises it above
+    /// the generations that the source has given out.
+    pub(crate) generation_base: u64,
     /// Oldest first, without gaps, from the log start to `local_start`.
     pub(crate) bundles: VecDeque<Bundle>,
     /// The offsets of the bundles that a leader could not read.
@@ -205,6 +208,7 @@ impl Partition {
     pub(super) fn change_tiers(&mut self, step: &TieringStep, index: u64) -> Result<(), Refusal> {
         let (log_start, sealed_end) = (self.log_start, self.sealed_end());
         let remote = self.remote.as_mut().ok_or(Refusal::Outdated)?;
+        let generation = remote.generation_base.saturating_add(index);
         match *step {
             TieringStep::Fence => remote.revise(),
             _ if self.settings.tiering.is_none() => return Err(Refusal::Outdated),
@@ -215,7 +219,7 @@ impl Partition {
                 if bundle.next_offset > sealed_end {
                     return Err(invalid("only sealed segments can be offloaded"));
                 }
-                remote.add(Bundle { generation: index, ..bundle }, log_start)?;
+                remote.add(Bundle { generation, ..bundle }, log_start)?;
                 // A rewrite would bring these offsets back to the disks.
                 if let Some(compaction) = &mut self.compaction
                     && !mutants::planted!("offload-keeps-rewrite")
@@ -229,7 +233,7 @@ impl Partition {
                 compaction.check_revision(compaction_revision)?;
                 let replaced = remote.covered_by(&bundle).ok_or(Refusal::Outdated)?;
                 remote.forget_damage(replaced.clone());
-                remote.replace(replaced, Bundle { generation: index, ..bundle });
+                remote.replace(replaced, Bundle { generation, ..bundle });
                 compaction.revise();
                 // A pass goes upward, and leaves no aborted record behind it.
                 if let Some(transactions) = &mut self.transactions {
@@ -246,7 +250,7 @@ impl Partition {
                 remote.check_revision(revision)?;
                 let replaced = remote.covered_by(&bundle).ok_or(Refusal::Outdated)?;
                 remote.forget_damage(replaced.clone());
-                remote.replace(replaced, Bundle { generation: index, ..bundle });
+                remote.replace(replaced, Bundle { generation, ..bundle });
                 lost.iter().for_each(|gap| remote.give_up(gap.clone()));
                 self.follow_repair(records_end.map(|end| end..bundle.next_offset));
             }

@@ -114,6 +114,15 @@ pub enum CoordinatorStep {
     },
     /// Opens a transaction, or adds to it.
     Register(ScopeAddition),
+    /// Lets an open transaction write to the shards to which its partitions have moved.
+    AddShards {
+        /// The producer.
+        producer: ProducerIdAndEpoch,
+        /// The transaction. No other one is opened.
+        number: u64,
+        /// The shards, each of which then gets a marker.
+        shards: BTreeSet<ShardId>,
+    },
     /// The producer decides.
     End {
         /// The producer.

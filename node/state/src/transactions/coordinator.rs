@@ -10,56 +10,14 @@ use super::TransactionRefusal::{
     self, Fenced, NotInTransaction, OtherOutcome, StillEnding, TooMany, UnknownProducerId,
 };
 use super::command::{
-    AtomicWrite, CoordinatorEntry, CoordinatorStep, Decision, ProducerIdAndEpoch, Scope,
-    ScopeAddition, TransactionReply,
+    CoordinatorEntry, CoordinatorStep, Decision, ProducerIdAndEpoch, Scope, ScopeAddition,
+    TransactionReply,
 };
+use super::transaction::{Transaction, TransactionPhase};
 use crate::groups::Actor;
 
 /// After this epoch, a transactional id gets a new producer id.
 pub const LAST_EPOCH: i16 = i16::MAX - 1;
-
-/// How far a transaction is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TransactionPhase {
-    /// Its producer may write.
-    Open,
-    /// It is decided, and some shard may lack its marker.
-    Ending(Decision),
-    /// All its markers are applied.
-    Complete(Decision),
-}
-
-impl TransactionPhase {
-    /// Returns the decision, if there is one.
-    #[must_use]
-    pub fn outcome(self) -> Option<Decision> {
-        match self {
-            Self::Open => None,
-            Self::Ending(outcome) | Self::Complete(outcome) => Some(outcome),
-        }
-    }
-}
-
-/// One transaction.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Transaction {
-    /// Counts the transactions of its id, from 1.
-    pub number: u64,
-    /// The identity under which it is written.
-    pub producer: ProducerIdAndEpoch,
-    /// Whether that identity has had no earlier transaction.
-    pub is_first_of_epoch: bool,
-    /// How far it is.
-    pub phase: TransactionPhase,
-    /// Empty once it is complete.
-    pub scope: Scope,
-    /// When it opened, Unix ms; for people only.
-    pub began_ms: i64,
-    /// It has been open for at least so long.
-    pub age_ms: i64,
-    /// Set if its coordinator runs it.
-    pub atomic: Option<AtomicWrite>,
-}
 
 /// What the coordinator knows of a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -263,6 +221,11 @@ impl TransactionalId {
                 (self.timeout_ms, self.client) = (timeout_ms, client);
             }
             CoordinatorStep::Register(it) => self.register(it, time_ms, entries_of_others)?,
+            CoordinatorStep::AddShards { producer, number, shards } => {
+                self.check_current(producer)?;
+                let open = self.last.as_mut().filter(|_| open_number == Some(number));
+                open.ok_or(NotInTransaction)?.scope.shards.extend(shards);
+            }
             CoordinatorStep::End { producer, open_number: checked, commits, raises_epoch } => {
                 let outcome = if commits { Decision::Committed } else { Decision::Aborted };
                 if !self.has_ended(producer, outcome)? {

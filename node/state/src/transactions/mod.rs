@@ -5,6 +5,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `command` | the entries, and the values in them |
+//! | `transaction` | one transaction and its phase |
 //! | `coordinator` | the transactional ids of this shard: epochs and decisions |
 //! | `participant` | the latest transaction of each producer that has written to this shard |
 //! | `partition_index` | a partition's open and aborted transactions |
@@ -19,6 +20,7 @@ pub mod marker;
 pub(crate) mod marker_counts;
 pub(crate) mod participant;
 pub(crate) mod partition_index;
+mod transaction;
 
 pub use self::command::{
     AtomicWrite, CoordinatorEntry, CoordinatorStep, Decision, Marker, MarkerLimits,
@@ -26,7 +28,8 @@ pub use self::command::{
     TransactionReply, TransactionalWrite,
 };
 pub(crate) use self::coordinator::Coordinator;
-pub use self::coordinator::{LAST_EPOCH, Transaction, TransactionPhase, TransactionalId};
+pub use self::coordinator::{LAST_EPOCH, TransactionalId};
 pub use self::lost_page::LostPage;
 pub use self::participant::OpenWrites;
 pub use self::partition_index::{AbortedPage, AbortedTransaction, PartitionTransactions};
+pub use self::transaction::{Transaction, TransactionPhase};

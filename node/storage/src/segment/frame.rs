@@ -251,6 +251,7 @@ pub(super) mod tests {
             index: 3,
             term: 2,
             starts_segment: base_offset == 0,
+            generation: 0,
             stamp: whole[..21].try_into().unwrap(),
             body: Bytes::copy_from_slice(&whole[21..]),
             payload_at: None,

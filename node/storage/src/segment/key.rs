@@ -11,7 +11,8 @@ pub struct SegmentKey {
     pub at: TopicPartition,
     /// Its first offset.
     pub base: i64,
-    /// The index of the entry that began its rewrite, or 0 if producers appended it (S23).
+    /// The index of the entry that began its rewrite (S23), or that received its partition (S39).
+    /// Otherwise 0.
     pub generation: u64,
 }
 

@@ -19,6 +19,7 @@
 //! | `readers` | whether consumers read the replica, so that caching pays |
 //! | `ranges` | batches by time, and as a digest |
 //! | `scan` | all batches of a segment, for compaction |
+//! | `moves` | batches as they are stored, and the end of a copy, for the move of a partition |
 //! | `append_time` | lookup of a record's append time |
 //! | `manifest` | the on-disk format of a checkpoint |
 //! | `walk` | reading and verifying frame by frame |
@@ -51,6 +52,7 @@ mod fuzz;
 mod journal_bodies;
 mod key;
 mod manifest;
+mod moves;
 mod partition;
 mod probe;
 mod pull;
@@ -76,6 +78,7 @@ mod write_back;
 
 pub use key::SegmentKey;
 pub(super) use manifest::read as read_manifest;
+pub use moves::StoredBatches;
 pub(super) use reclaim::Reclaimer;
 pub use repair::{Rebuild, Rebuilt};
 pub use replica::{PullHold, ReplicaStore};

@@ -31,7 +31,7 @@ pub(super) struct Segment {
     pub(super) base: i64,
     pub(super) generation: u64,
     pub(super) next: i64,
-    /// The index of the swap that put it into the log; 0 if every cut still to come is later.
+    /// The index of the swap or the move that put it into the log; 0 if every cut still to come is later.
     pub(super) swapped_in: u64,
     /// Total bytes, including pending frames.
     pub(super) bytes: u64,
@@ -201,7 +201,9 @@ impl PartitionSegments {
                 last.sealed = true;
                 mark!("segment-roll");
             }
-            self.segments.push_back(Segment::empty(batch.base_offset, 0));
+            // A partition that has returned is in no checkpoint from before its new generation.
+            let empty = Segment::empty(batch.base_offset, batch.generation);
+            self.segments.push_back(Segment { swapped_in: batch.generation, ..empty });
             self.thin_old_indexes();
         }
         if let Some(last) = self.segments.back_mut() {
@@ -229,6 +231,11 @@ impl PartitionSegments {
             self.segments[from].thin_index();
         }
         mark!("segments-swapped");
+    }
+
+    /// Takes all segments out of the log, like a swap that brings none.
+    pub(super) fn drop_log(&mut self, index: u64) {
+        self.replaced.extend(self.segments.drain(..).map(|old| (index, old)));
     }
 
     /// Returns every segment that has a file, or is going to.

@@ -111,20 +111,21 @@ impl ReplicaStore {
         let mut obsolete = Vec::new();
         let ReplicaFiles { partitions, pulled, .. } = known;
         partitions.retain(|at, partition| {
-            let Some(row) = extents.get(at) else {
-                if partition.closed {
-                    self.forget_handles(partition.all());
-                    // A manifest that lists this partition is older than the applied state, and so
-                    // obsolete.
-                    pulled.retain(|key, _| key.at != *at);
-                    obsolete.push(PendingRemoval::Partition(*at));
-                }
-                return !partition.closed;
-            };
+            let row = extents.get(at);
+            if row.is_none() && partition.closed {
+                self.forget_handles(partition.all());
+                // A manifest that lists this partition is older than the applied state, and so
+                // obsolete.
+                pulled.retain(|key, _| key.at != *at);
+                obsolete.push(PendingRemoval::Partition(*at));
+                return false;
+            }
             let gone = take_unlisted(partition, row, index);
             self.forget_handles(gone.iter());
             obsolete.extend(gone.iter().map(|segment| PendingRemoval::Segment(segment.key(*at))));
-            true
+            let has_left = row.is_none() && partition.all().next().is_none();
+            obsolete.extend(has_left.then_some(PendingRemoval::Partition(*at)));
+            !has_left
         });
         obsolete
     }
@@ -133,16 +134,21 @@ impl ReplicaStore {
 /// Takes the segments that neither the checkpoint of the cut at `index` nor a later one lists.
 fn take_unlisted(
     partition: &mut PartitionSegments,
-    row: &PartitionExtent,
+    row: Option<&PartitionExtent>,
     index: u64,
 ) -> Vec<Segment> {
     let is_discarded = |rewrite: &mut Segment| {
-        let goes_on = row.rewrite.is_some_and(|listed| listed.generation == rewrite.generation);
+        let listed = row.and_then(|row| row.rewrite);
+        let goes_on = listed.is_some_and(|listed| listed.generation == rewrite.generation);
         rewrite.generation <= index && !goes_on
     };
     let mut gone: Vec<Segment> = partition.rewrites.extract_if(.., is_discarded).collect();
     gone.extend(partition.replaced.extract_if(.., |(swap, _)| *swap <= index).map(|(_, old)| old));
-    let below_start = partition.segments.iter().take_while(|segment| passed(segment, row)).count();
+    // The row says nothing of the segments with which its partition has returned since.
+    let is_below = |segment: &&Segment| {
+        segment.swapped_in <= index && row.is_some_and(|row| passed(segment, row))
+    };
+    let below_start = partition.segments.iter().take_while(is_below).count();
     gone.extend(partition.segments.drain(..below_start));
     gone
 }

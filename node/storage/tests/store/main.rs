@@ -17,6 +17,7 @@ mod cold_replay;
 mod crash;
 mod damage;
 mod many_files;
+mod moves;
 mod pull;
 mod readers;
 mod reclaim;

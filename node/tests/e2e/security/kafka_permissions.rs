@@ -234,6 +234,8 @@ fn of_cluster() -> KafkaRows {
     let entity = message!(alter_client_quotas_request::EntityData, entity_type: "user".into(), entity_name: Some("a".into()));
     let quota = message!(alter_client_quotas_request::EntryData, entity: vec![entity]);
     let node = message!(describe_configs_request::DescribeConfigsResource, resource_type: 4, resource_name: "".into());
+    let replica = message!(alter_replica_log_dirs_request::AlterReplicaLogDirTopic, name: topic(), partitions: vec![0]);
+    let directory = message!(alter_replica_log_dirs_request::AlterReplicaLogDir, path: "data".into(), topics: vec![replica]);
     vec![
         row("", 3, message!(ApiVersionsRequest, client_software_name: "a".into(), client_software_version: "1".into())),
         row("", 1, message!(SaslHandshakeRequest)),
@@ -244,6 +246,7 @@ fn of_cluster() -> KafkaRows {
         row("describe operations|describe cluster", 2, message!(DescribeQuorumRequest)),
         row("describe-configs cluster", 1, message!(ListConfigResourcesRequest)),
         row("alter operations|alter cluster", 1, message!(AlterPartitionReassignmentsRequest)),
+        row("alter operations|alter cluster", 2, message!(AlterReplicaLogDirsRequest, dirs: vec![directory])),
         row("alter operations|alter cluster", 2, message!(ElectLeadersRequest, topic_partitions: None)),
         row("describe-configs cluster", 4, message!(DescribeConfigsRequest, resources: vec![node])),
         row("alter acls|describe cluster", 3, message!(DescribeAclsRequest, resource_type_filter: 1, pattern_type_filter: 1, operation: 1, permission_type: 1,

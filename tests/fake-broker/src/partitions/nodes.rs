@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use tokio::time::Instant;
 use waymark_node_broker::admin::{
-    CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin,
+    CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin, TopicMoves,
 };
 use waymark_proto::failure::{Failure, FailureCode};
 
@@ -25,5 +25,18 @@ impl NodeAdmin for Fake {
         _: ConfigOperation,
     ) -> Result<ClusterLayout, Failure> {
         Err(Failure::new(FailureCode::Unsupported, "the fake keeps its nodes"))
+    }
+
+    async fn reassign(
+        &self,
+        _: &str,
+        _: Vec<TopicMoves>,
+        _: Instant,
+    ) -> Result<Vec<Result<(), Failure>>, Failure> {
+        Err(Failure::new(FailureCode::Unsupported, "the fake keeps its partitions"))
+    }
+
+    fn reassignment_throttle(&self) -> Option<u64> {
+        None
     }
 }

@@ -1,15 +1,14 @@
 //! The fake is a cluster whose upgrade has not activated transactions.
 
-use std::sync::Arc;
-
 use async_trait::async_trait;
 use tokio::time::Instant;
 use waymark_node_broker::admin::{
     AtomicOutcome, AtomicRequest, EndRequest, InitRequest, NodeView, TransactionAdmin,
     TransactionStatus, TransactionalProducer,
 };
+use waymark_node_broker::logs::PreparedWrite;
 use waymark_node_state::command::CommitOffsets;
-use waymark_node_state::transactions::{ProducerIdAndEpoch, TransactionalWrite};
+use waymark_node_state::transactions::ProducerIdAndEpoch;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
@@ -61,7 +60,7 @@ impl TransactionAdmin for Fake {
         partitions: &[TopicPartition],
         _: bool,
         _: Instant,
-    ) -> Vec<Result<Arc<TransactionalWrite>, Failure>> {
+    ) -> Vec<Result<PreparedWrite, Failure>> {
         vec![Err(inactive()); partitions.len()]
     }
 

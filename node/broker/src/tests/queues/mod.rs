@@ -10,6 +10,7 @@ mod deliveries;
 mod letter_authors;
 mod letter_moves;
 mod letters;
+mod moves;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -55,7 +56,7 @@ fn fetch_of(id: &str, max_records: usize) -> ShareFetch {
 }
 
 /// Asserts that a rule holds, and that it no longer does with the bug.
-async fn holds_unless(bug: &'static str, rule: impl AsyncFn() -> bool) {
+pub(super) async fn holds_unless(bug: &'static str, rule: impl AsyncFn() -> bool) {
     assert!(Box::pin(rule()).await, "the rule is broken without {bug}");
     let _planted = mutants::plant(bug);
     assert!(!Box::pin(rule()).await, "{bug} goes unnoticed");

@@ -130,7 +130,7 @@ impl Catalog {
     /// Returns whether an operator has chosen a shard's preferred leader.
     #[must_use]
     pub fn is_pinned(&self, shard: ShardId) -> bool {
-        self.topology.pinned.contains(&shard)
+        self.topology.pinned.contains(&shard) || self.is_placed(shard)
     }
 
     /// Returns what operators have said about the automatic balance.

@@ -215,6 +215,9 @@ impl Catalog {
                     "its replica on node {other} is not in sync. Bring that node back, and let it catch up"
                 ),
                 None if shard == ShardId::CATALOG => "a drain takes three active nodes".to_owned(),
+                None if self.is_placed(shard) => {
+                    "give its partitions three nodes with `waymark topic move` first".to_owned()
+                }
                 None => format!(
                     "its replication factor is {count}. Run `{}` first",
                     SuggestedCommand::new("cluster replication").operand(count).option("to", 3)
@@ -237,10 +240,7 @@ impl Catalog {
                     "node {successor} cannot replace itself: name another node"
                 ));
             }
-            match self.known_phase(successor)? {
-                NodePhase::Active => {}
-                phase => return not_active(successor, phase),
-            }
+            self.check_active(successor)?;
         }
         self.check_homes(nodes)?;
         for node in nodes.iter().copied() {
@@ -272,6 +272,10 @@ impl Catalog {
             let cure = match others.iter().find(|other| !is_home(other)) {
                 Some((node, phase)) => why_not_active(*node, *phase),
                 None if homes == 0 => "start another node first".to_owned(),
+                None if self.is_placed(shard) => {
+                    "start another node first, or move its partitions with `waymark topic move`"
+                        .to_owned()
+                }
                 None => format!(
                     "start another node first, or run `{}`",
                     SuggestedCommand::new("cluster replication")
@@ -317,6 +321,13 @@ impl Catalog {
         self.nodes.remove(&node);
         self.topology.learners.remove(&node);
         self.forget_swap(ShardId::CATALOG, node);
+    }
+
+    pub(in crate::catalog) fn check_active(&self, node: NodeId) -> Result<(), Refusal> {
+        match self.known_phase(node)? {
+            NodePhase::Active => Ok(()),
+            phase => not_active(node, phase),
+        }
     }
 
     fn known_phase(&self, node: NodeId) -> Result<NodePhase, Refusal> {

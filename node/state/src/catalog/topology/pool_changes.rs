@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use super::{NodePhase, refuse};
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, TopicEntry};
 use crate::command::{MoveReason, ShardEntry};
 use crate::reply::Refusal;
 
@@ -32,13 +32,16 @@ impl Catalog {
                 "the active nodes can hold 1 to {active} replicas of a topic, not {to}: start more nodes, and wait until they are active"
             ));
         }
-        for topic in self.topics().filter(|topic| topic.replication == from) {
+        let shards: BTreeSet<ShardId> = self.shards_of(from).map(|entry| entry.shard).collect();
+        let is_in_pool = |topic: &&TopicEntry| {
+            topic.replication == from || !self.homes_of(topic).is_disjoint(&shards)
+        };
+        for topic in self.topics().filter(is_in_pool) {
             if let Err(error) = topic.config.check_replication(to) {
                 return refuse(format!("change topic {:?} first: {error}", topic.name));
             }
         }
         if self.topology.raising.remove(&from) != Some(to) {
-            let shards: BTreeSet<ShardId> = self.shards_of(from).map(|it| it.shard).collect();
             self.cancel_moves(|it| {
                 it.reason == MoveReason::Replication && shards.contains(&it.shard)
             });
@@ -64,13 +67,19 @@ impl Catalog {
     }
 
     fn merge_pool(&mut self, from: u32, to: u32) {
-        for entry in self.shards.values_mut().filter(|entry| entry.replication == from) {
+        let pooled = self.shards.values_mut();
+        let pooled = pooled.filter(|entry| !self.partition_moves.placed.contains(&entry.shard));
+        for entry in pooled.filter(|entry| entry.replication == from) {
             entry.replication = to;
             self.dirty.shards.insert(entry.shard);
         }
         for topic in self.topics.values_mut().filter(|topic| topic.replication == from) {
             topic.replication = to;
             self.dirty.topics.insert(topic.id);
+        }
+        let moved = self.topics().filter(|topic| !topic.past_shards.is_empty());
+        for id in Vec::from_iter(moved.map(|topic| topic.id)) {
+            self.follow_shards(id);
         }
         if let Some(old) = self.pools.remove(&from) {
             let pool = self.pools.entry(to).or_default();
@@ -112,12 +121,18 @@ impl Catalog {
     }
 
     pub(super) fn drop_shard(&mut self, shard: ShardId) -> Result<(), Refusal> {
-        if self.shards_in_use().contains(&shard) {
+        if self.shards_with_data().contains(&shard) {
             return refuse(format!("shard {shard} has partitions or groups"));
         }
+        self.forget_shard(shard);
+        Ok(())
+    }
+
+    pub(in crate::catalog) fn forget_shard(&mut self, shard: ShardId) {
         if self.shards.remove(&shard).is_none() {
-            return Ok(());
+            return;
         }
+        self.forget_moves_with(shard);
         self.pools.retain(|_, pool| {
             pool.shards.retain(|other| *other != shard);
             pool.next = pool.next.checked_rem(pool.shards.len()).unwrap_or(0);
@@ -130,15 +145,15 @@ impl Catalog {
         nodes.into_iter().for_each(|node| self.forget_swap(shard, node));
         self.dirty.shards.insert(shard);
         self.note_change();
-        Ok(())
     }
 }
 
 /// Read-only queries.
 impl Catalog {
-    /// Returns the shards of a replication factor, also those that take no partitions yet.
+    /// Returns the shards of a pool, also those that take no partitions yet.
     pub fn shards_of(&self, replication: u32) -> impl Iterator<Item = &ShardEntry> {
-        self.shards.values().filter(move |entry| entry.replication == replication)
+        let pooled = self.shards.values().filter(|entry| !self.is_placed(entry.shard));
+        pooled.filter(move |entry| entry.replication == replication)
     }
 
     /// Returns the factor of each pool, with the factor that it is to get.
@@ -149,7 +164,8 @@ impl Catalog {
     /// Returns the number of replicas that a shard is to have.
     #[must_use]
     pub fn wanted_replicas(&self, entry: &ShardEntry) -> usize {
-        *self.topology.raising.get(&entry.replication).unwrap_or(&entry.replication) as usize
+        let raised = self.topology.raising.get(&entry.replication);
+        *raised.filter(|_| !self.is_placed(entry.shard)).unwrap_or(&entry.replication) as usize
     }
 
     /// Returns the new shards that take no partitions yet.
@@ -157,11 +173,12 @@ impl Catalog {
         self.topology.unopened.iter().filter_map(|shard| self.shards.get(shard))
     }
 
-    /// Returns whether a shard is the catalog's, or has groups or partitions.
+    /// Returns whether a shard is the catalog's, has groups or partitions, or is an end of a move.
     #[must_use]
     pub fn is_in_use(&self, shard: ShardId) -> bool {
         shard == ShardId::CATALOG
             || self.has_groups(shard)
+            || self.partition_moves().any(|moving| [moving.from, moving.to].contains(&shard))
             || self.topics().any(|topic| topic.partition_shards.contains(&shard))
     }
 
@@ -171,9 +188,17 @@ impl Catalog {
         self.slot_shards.contains(&shard)
     }
 
-    /// Returns the shards that have groups or partitions, but not those of deleted topics.
+    /// Returns the shards with data, and both ends of each move of a partition.
     #[must_use]
     pub fn shards_in_use(&self) -> BTreeSet<ShardId> {
+        let ends = self.partition_moves().flat_map(|moving| [moving.from, moving.to]);
+        let in_use = ends.filter(|shard| self.shards.contains_key(shard));
+        in_use.chain(self.shards_with_data()).collect()
+    }
+
+    /// Returns the shards that have groups or partitions, but not those of deleted topics.
+    #[must_use]
+    pub fn shards_with_data(&self) -> BTreeSet<ShardId> {
         let of_topics = self.topics().flat_map(|topic| &topic.partition_shards);
         of_topics.chain(&self.slot_shards).copied().collect()
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use waymark_node_state::ShardState;
-use waymark_node_state::rows::{RememberedDamage, bundle_of, damage_of};
+use waymark_node_state::rows::{PartitionExtent, RememberedDamage, bundle_of, damage_of};
 use waymark_node_state::tiering::Bundle;
 use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
 
@@ -20,7 +20,7 @@ pub(super) const SEGMENTS: &str = "segments";
 #[derive(Debug, Clone)]
 pub struct ShardManifest {
     pub(super) checkpoint: Checkpoint,
-    /// Without unfinished rewrites, which a restore abandons.
+    /// Without unfinished rewrites and the hidden copies of moves, which a restore abandons.
     pub(super) files: Files,
     /// A recovery may drop committed batches, after which the same segment gets other bytes.
     pub(super) recoveries: u64,
@@ -40,6 +40,11 @@ impl ShardManifest {
     pub fn decode(encoded: Bytes, recoveries: u64) -> Result<Self, BackupError> {
         let mut decoded = manifest::decode(encoded).map_err(newer)?;
         decoded.files.values_mut().for_each(|extents| extents.retain(|it| !it.unfinished));
+        let extents =
+            decoded.rows.iter().filter_map(|(key, value)| PartitionExtent::of(key, value));
+        for hidden in extents.filter(|extent| extent.is_hidden) {
+            decoded.files.remove(&hidden.at);
+        }
         Ok(Self {
             checkpoint: decoded.checkpoint,
             files: decoded.files,

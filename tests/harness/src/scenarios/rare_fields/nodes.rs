@@ -1,7 +1,7 @@
 //! The step of a round that asks for changes of the nodes, none of which may take effect.
 
 use waymark_proto::v1;
-use waymark_proto::v1::FailureCode::InvalidArgument;
+use waymark_proto::v1::FailureCode::{InvalidArgument, TopicNotFound};
 
 use super::caller::{Checked, FieldCaller, same};
 
@@ -30,6 +30,18 @@ pub(super) async fn plan(caller: &mut FieldCaller) -> Checked {
         v1!(ChangeClusterRequest { replication: replication }),
     ] {
         caller.refused(&wrong, InvalidArgument).await?;
+    }
+    let topic = "no-such-topic";
+    let replication = v1!(TopicReplicationChange { topic: topic, factor: 3 });
+    let placement = v1!(PartitionPlacement { topic: topic, partition: 1, nodes: [1] });
+    let cancellation = v1!(MoveCancellation { topic: topic, partition: 1 });
+    for unknown in [
+        v1!(ChangeClusterRequest { spread_topic: topic.to_owned() }),
+        v1!(ChangeClusterRequest { topic_replication: replication }),
+        v1!(ChangeClusterRequest { move_partition: placement }),
+        v1!(ChangeClusterRequest { cancel_moves: cancellation }),
+    ] {
+        caller.refused(&unknown, TopicNotFound).await?;
     }
     Ok(())
 }

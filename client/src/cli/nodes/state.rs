@@ -1,0 +1,81 @@
+//! Says in a sentence how far a change has come.
+
+use waymark_proto::suggested_command::SuggestedCommand;
+
+use super::super::output::listed;
+use super::moves;
+use crate::admin::{ClusterChange, ClusterLayout, NodePhase};
+
+pub(super) fn state_of(change: &ClusterChange, layout: &ClusterLayout) -> String {
+    let is_done = change.is_done(layout);
+    match *change {
+        ClusterChange::Drain(id) => {
+            match layout.node(id).and_then(|it| it.must_run_because.as_ref()) {
+                Some(why) => format!("Node {id} must not stop yet: {why}."),
+                None if is_done => format!(
+                    "Node {id} may stop. When it is back, run `{}`.",
+                    SuggestedCommand::new("cluster undrain").operand(id)
+                ),
+                None => format!("Node {id} must not stop yet."),
+            }
+        }
+        ClusterChange::Undrain(id) | ClusterChange::Add(id) => {
+            match layout.node(id).map_or(NodePhase::Unknown, |it| it.phase) {
+                NodePhase::Removed => format!("Node {id} may return: it joins as soon as it runs."),
+                phase => format!("Node {id} is {phase}."),
+            }
+        }
+        ClusterChange::Remove(_) | ClusterChange::Replace { .. } | ClusterChange::Resize(_) => {
+            let nodes: Vec<i32> = change.leaving(layout).map(|it| it.node_id).collect();
+            let state = if is_done {
+                "removed, and may stop for good"
+            } else {
+                "leaving, and must not be stopped yet"
+            };
+            match nodes[..] {
+                [] => "No node has to leave.".to_owned(),
+                [id] => format!("Node {id} is {state}."),
+                _ => format!("Nodes {} are {state}.", listed(&nodes)),
+            }
+        }
+        ClusterChange::Replication { from, to } if from == to => {
+            format!("The replication factor {from} does not rise.")
+        }
+        ClusterChange::Replication { from, to } if is_done => {
+            format!("What had the replication factor {from} has {to} now.")
+        }
+        ClusterChange::Replication { from, to } => {
+            format!("The replication factor changes from {from} to {to}.")
+        }
+        ClusterChange::DeclareLost(id) => format!("The disk of node {id} is lost."),
+        ClusterChange::Balance { .. } => moves::balance(layout),
+        ClusterChange::Cancel(id) if is_done => {
+            format!("Move {id} has ended. {}", moves::balance(layout))
+        }
+        ClusterChange::Cancel(id) => {
+            format!("Move {id} is being cancelled. {}", moves::balance(layout))
+        }
+        _ => of_topic(change, layout, is_done),
+    }
+}
+
+fn of_topic(change: &ClusterChange, layout: &ClusterLayout, is_done: bool) -> String {
+    let (done, running) = match change {
+        ClusterChange::SpreadTopic(topic) => {
+            (format!("Topic {topic} is spread evenly."), format!("Topic {topic} is being spread."))
+        }
+        ClusterChange::TopicReplication { topic, factor } => (
+            format!("Topic {topic} has the replication factor {factor}."),
+            format!("The replication factor of topic {topic} changes to {factor}."),
+        ),
+        ClusterChange::MovePartition { topic, partition, nodes } => (
+            format!("Partition {topic}/{partition} is on the nodes {}.", listed(nodes)),
+            format!("Partition {topic}/{partition} moves to the nodes {}.", listed(nodes)),
+        ),
+        _ => (
+            format!("The moves have ended. {}", moves::balance(layout)),
+            format!("The moves are being cancelled. {}", moves::balance(layout)),
+        ),
+    };
+    if is_done { done } else { running }
+}

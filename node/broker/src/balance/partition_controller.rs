@@ -1,0 +1,92 @@
+//! On the catalog's leader: begins the moves of partitions that are due, and postpones those that
+//! have lost their targets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use waymark_macros::boxed;
+use waymark_node_state::CatalogCommand;
+use waymark_node_state::catalog::PartitionMove;
+use waymark_node_state::command::{PartitionMoveChange, PartitionMoveReason};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, TopicPartition};
+
+use super::partition_targets::{PlannedPartitionMove, local_bytes, planned};
+use super::planner::BalancePlan;
+use super::view::Observations;
+use crate::BrokerCore;
+
+const PROPOSAL_TIME: Duration = Duration::from_secs(5);
+/// A partition that has not fitted its target lets the others go first for so long.
+const TOO_LARGE_TIME: Duration = Duration::from_secs(30);
+
+/// What the controller remembers of the moves of partitions.
+#[derive(Debug, Default)]
+pub(super) struct PartitionController {
+    too_large: BTreeMap<TopicPartition, Instant>,
+}
+
+impl PartitionController {
+    /// Returns whether partitions are moving, so that the balance should move no replica yet: their
+    /// bytes would travel twice.
+    #[boxed]
+    pub(super) async fn begin_due(
+        &mut self,
+        core: &BrokerCore,
+        plan: &BalancePlan,
+        seen: &Observations,
+        may_balance: bool,
+    ) -> Result<bool, Failure> {
+        self.too_large.retain(|_, since| since.elapsed() < TOO_LARGE_TIME);
+        let (due, mut is_moving) = core.catalog(|catalog| {
+            let mut planned = planned(catalog, plan);
+            planned.retain(|next| {
+                !self.too_large.contains_key(&next.at)
+                    && (may_balance || next.reason != PartitionMoveReason::Balance)
+            });
+            let is_moving = catalog.partition_moves().any(|moving| seen.is_advancing(moving));
+            (seen.due_partition_moves(catalog, planned), is_moving)
+        })?;
+        if due.is_empty() {
+            return Ok(is_moving);
+        }
+        let topics = Vec::from_iter(BTreeSet::from_iter(due.iter().map(|next| next.at.topic)));
+        let statuses = core.statuses(&topics, Instant::now() + PROPOSAL_TIME).await;
+        for PlannedPartitionMove { at, from, to, reason } in due {
+            let Some(bytes) = statuses.get(&at).map(local_bytes) else { continue };
+            if core.catalog(|catalog| seen.check_target(catalog, to, bytes))?.is_err() {
+                self.too_large.insert(at, Instant::now());
+                continue;
+            }
+            propose(core, PartitionMoveChange::Begin { at, from, to, reason }).await?;
+            let (topic, partition, reason) =
+                (core.topic_name(at.topic), at.partition.0, reason.name());
+            tracing::info!(topic, partition, %from, %to, reason, "began the move of a partition");
+            is_moving = true;
+        }
+        Ok(is_moving)
+    }
+}
+
+/// Frees the copies whose targets have a node that `is_unfit`. Their sources then compact again.
+pub(super) async fn postpone_unfit(
+    core: &BrokerCore,
+    is_unfit: impl Fn(NodeId) -> bool,
+) -> Result<(), Failure> {
+    let unfit: Vec<PartitionMove> = core.catalog(|catalog| {
+        let moves = catalog.partition_moves().filter(|own| !own.is_cancelled && !own.is_switched);
+        moves.filter(|own| catalog.voters_of(own.to).into_iter().any(&is_unfit)).copied().collect()
+    })?;
+    for PartitionMove { at, id, .. } in unfit {
+        propose(core, PartitionMoveChange::Postpone(at, id)).await?;
+        tracing::info!(id, "postponed the move of a partition, whose target is down or full");
+    }
+    Ok(())
+}
+
+async fn propose(core: &BrokerCore, change: PartitionMoveChange) -> Result<(), Failure> {
+    let (command, deadline) =
+        (CatalogCommand::PartitionMove(change), Instant::now() + PROPOSAL_TIME);
+    core.change_catalog(command, FailureCode::InvalidArgument, deadline).await.map(drop)
+}

@@ -1,0 +1,160 @@
+//! Describes the moves of partitions for operators, and notes what they should know of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use waymark_macros::boxed;
+use waymark_node_state::catalog::PartitionMove;
+use waymark_node_state::command::PartitionMoveReason;
+use waymark_node_state::{Catalog, Feature};
+use waymark_proto::ids::{NodeId, ShardId};
+
+use super::partition_targets::{PlannedPartitionMove, local_bytes, planned};
+use super::planner::BalancePlan;
+use super::view::Observations;
+use crate::BrokerCore;
+use crate::admin::{ClusterLayout, PartitionMoveStage, PartitionMoveStatus, Problem};
+use crate::cluster::shard_sizes;
+
+/// The most moves of partitions that a layout lists.
+const MOST_LISTED: usize = 1_000;
+/// About how long the steps of a move take apart from copying.
+const STEPS_TIME: Duration = Duration::from_millis(500);
+/// Operators hear of a wait that has lasted so long.
+const LONG_WAIT: Duration = Duration::from_secs(1);
+/// A shard that takes fewer bytes per second is not hot, however idle the others are.
+const HOT_RATE: u64 = 8 << 20;
+
+fn status_of(catalog: &Catalog, next: PlannedPartitionMove) -> PartitionMoveStatus {
+    PartitionMoveStatus {
+        id: None,
+        topic: catalog.topic(next.at.topic).map(|topic| topic.name.clone()).unwrap_or_default(),
+        at: next.at,
+        from_shard: next.from,
+        to_shard: next.to,
+        from: catalog.replica_list(next.from),
+        to: catalog.replica_list(next.to),
+        reason: next.reason,
+        stage: PartitionMoveStage::Planned,
+        bytes: 0,
+        copied_bytes: 0,
+        waits_for: None,
+        time_left: Duration::ZERO,
+    }
+}
+
+fn running_status(
+    catalog: &Catalog,
+    seen: &Observations,
+    own: &PartitionMove,
+) -> PartitionMoveStatus {
+    let &PartitionMove { id, at, from, to, reason, .. } = own;
+    let report = seen.partition_moves.get(&id).cloned().unwrap_or_default();
+    let is_stuck = catalog.shard(from).is_some_and(|source| seen.is_stuck(source));
+    let waits_for = match is_stuck {
+        true => Some(format!("shard {from} has no majority")),
+        false => report.waits_for.filter(|_| report.waited >= LONG_WAIT),
+    };
+    let stage = match waits_for {
+        _ if own.is_switched || report.is_frozen => PartitionMoveStage::Switching,
+        _ if own.is_cancelled => PartitionMoveStage::Cancelling,
+        Some(_) => PartitionMoveStage::Waiting,
+        None => PartitionMoveStage::Copying,
+    };
+    let (bytes, copied_bytes) = (report.bytes, report.copied_bytes);
+    let planned = status_of(catalog, PlannedPartitionMove { at, from, to, reason });
+    PartitionMoveStatus { id: Some(id), stage, bytes, copied_bytes, waits_for, ..planned }
+}
+
+impl BrokerCore {
+    /// Returns the bytes per second that a move of a partition may copy.
+    pub(crate) fn partition_rate(&self, catalog: &Catalog, reason: PartitionMoveReason) -> u64 {
+        let throttle = catalog.reassignment_throttle();
+        let throttle = throttle.filter(|_| reason == PartitionMoveReason::Reassignment);
+        throttle.or(catalog.balance().rate).unwrap_or(self.options.cluster.balance_rate.0)
+    }
+
+    /// Describes the nodes and all moves. It asks the leaders for the sizes of partitions.
+    #[boxed]
+    pub(super) async fn whole_layout(
+        &self,
+        catalog: &Catalog,
+        seen: &Observations,
+        plan: &BalancePlan,
+        deadline: Instant,
+    ) -> ClusterLayout {
+        let mut layout = self.layout_of(catalog, seen, plan);
+        let planned = planned(catalog, plan);
+        let running = catalog.partition_moves().map(|own| own.at.topic);
+        let topics = BTreeSet::from_iter(running.chain(planned.iter().map(|next| next.at.topic)));
+        if topics.is_empty() {
+            return layout;
+        }
+        let running = catalog.partition_moves().map(|own| running_status(catalog, seen, own));
+        let all = running.chain(planned.iter().map(|next| status_of(catalog, *next)));
+        let mut moves = Vec::from_iter(all.take(MOST_LISTED));
+        let listed = BTreeSet::from_iter(moves.iter().map(|status| status.at.topic));
+        let sizes = self.statuses(&Vec::from_iter(listed), deadline).await;
+        // Each leader sends one partition at a time.
+        let mut busy_until: BTreeMap<Option<NodeId>, Duration> = BTreeMap::new();
+        for status in &mut moves {
+            if status.bytes == 0 {
+                status.bytes = sizes.get(&status.at).map_or(0, local_bytes);
+            }
+            if status.id.is_none() {
+                let checked = seen.check_target(catalog, status.to_shard, status.bytes).err();
+                // A new shard elects its first leader within moments.
+                let is_new = catalog.shard(status.to_shard).is_some_and(|own| !own.initialized)
+                    && status.to.iter().all(|node| seen.live.contains_key(node));
+                status.waits_for = checked.filter(|_| !is_new);
+            }
+            let left = status.bytes.saturating_sub(status.copied_bytes).saturating_mul(1_000);
+            let copying_ms = left / self.partition_rate(catalog, status.reason).max(1);
+            let until = busy_until.entry(seen.leader_of(status.from_shard)).or_default();
+            *until = until.saturating_add(STEPS_TIME + Duration::from_millis(copying_ms));
+            status.time_left = *until;
+        }
+        let names = topics.into_iter().filter_map(|id| Some(catalog.topic(id)?.name.clone()));
+        layout.moving_topics = names.collect();
+        layout.time_left += busy_until.into_values().max().unwrap_or_default();
+        layout.partition_moves = moves;
+        layout.is_settled = false;
+        layout
+    }
+
+    /// Returns the notes on partitions that move, and on a shard that they could relieve.
+    pub(crate) fn partition_notes(&self) -> Vec<Problem> {
+        if !self.is_active(Feature::PartitionMoves) {
+            return Vec::new();
+        }
+        let seen = self.observe();
+        let notes = self.catalog(|catalog| {
+            let count = catalog.partition_moves().count() + catalog.queued_moves().count();
+            if count == 0 {
+                return hot_shards(catalog, &seen);
+            }
+            let message =
+                format!("{count} of them are moving: `waymark cluster moves` shows how far");
+            vec![Problem { subject: "partitions".to_owned(), message }]
+        });
+        notes.unwrap_or_default()
+    }
+}
+
+/// The balance never copies because of a rate, since rates change faster than copies end.
+fn hot_shards(catalog: &Catalog, seen: &Observations) -> Vec<Problem> {
+    let rate_of = |shard: ShardId| seen.of_shard(shard).write_rate;
+    let total: u64 = catalog.shards().map(|entry| rate_of(entry.shard)).sum();
+    let mean = total / catalog.nodes().count().max(1) as u64;
+    let sizes = shard_sizes(catalog).into_iter();
+    let hot = sizes.filter(|(shard, size)| *size > 1 && rate_of(*shard) > HOT_RATE.max(2 * mean));
+    let note = |(shard, size): (ShardId, i32)| Problem {
+        subject: format!("shard {shard}"),
+        message: format!(
+            "its {size} partitions take {} MiB a second, over twice the mean of a node: give a busy one other nodes with `waymark topic move`",
+            rate_of(shard) >> 20
+        ),
+    };
+    hot.map(note).collect()
+}

@@ -1,0 +1,276 @@
+//! Turns an operator's wish for a topic's partitions into moves, and checks them on a copy of the
+//! catalog, as `changes` does for nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tokio::time::Instant;
+use waymark_macros::boxed;
+use waymark_node_consensus::{PartitionStatus, spread_pool};
+use waymark_node_state::catalog::{NodePhase, TopicEntry};
+use waymark_node_state::command::{PartitionMoveChange, PartitionMoveReason, TopologyChange};
+use waymark_node_state::feature::InactiveFeature;
+use waymark_node_state::{Catalog, CatalogCommand, Feature, Refusal};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
+
+use super::partition_targets::local_bytes;
+use super::spread::TopicPlacement;
+use super::view::{Observations, future_placement};
+use crate::admin::{ClusterLayout, ConfigOperation, TopicMoves};
+use crate::refusal::{failure, refused};
+use crate::{Broker, BrokerCore};
+
+/// The most moves that one entry queues.
+const MOVES_PER_ENTRY: usize = 5_000;
+
+fn invalid(why: String) -> Failure {
+    failure(FailureCode::InvalidArgument, why)
+}
+
+/// The entries of an operator's change, which are tried on a copy of the catalog first.
+pub(super) struct MoveDraft<'a> {
+    broker: &'a Broker,
+    catalog: Catalog,
+    seen: Observations,
+    entries: Vec<CatalogCommand>,
+    /// The bytes that each node would get.
+    incoming: BTreeMap<NodeId, u64>,
+    sizes: BTreeMap<TopicPartition, PartitionStatus>,
+}
+
+impl<'a> MoveDraft<'a> {
+    pub(super) fn new(broker: &'a Broker, (catalog, seen): (Catalog, Observations)) -> Self {
+        let (entries, incoming, sizes) = Default::default();
+        Self { broker, catalog, seen, entries, incoming, sizes }
+    }
+
+    /// Looks a topic up, and asks for the sizes of its partitions.
+    pub(super) async fn open(&mut self, name: &str, deadline: Instant) -> Result<TopicId, Failure> {
+        let missing =
+            || failure(FailureCode::TopicNotFound, format!("topic {name:?} does not exist"));
+        let id = self.catalog.topic_named(name).ok_or_else(missing)?.id;
+        self.sizes = self.broker.core.statuses(&[id], deadline).await;
+        Ok(id)
+    }
+
+    /// A change that changes nothing needs no feature.
+    pub(super) fn add(&mut self, change: PartitionMoveChange) -> Result<(), Failure> {
+        let before = self.catalog.metadata_version();
+        self.catalog.change_partition_moves(change.clone()).map_err(|refusal| match refusal {
+            Refusal::NoPartition(at) => failure(
+                FailureCode::PartitionNotFound,
+                format!("the topic has no partition {}", at.partition),
+            ),
+            refusal => refused(&refusal),
+        })?;
+        if self.catalog.metadata_version() != before {
+            check_active(&self.broker.core)?;
+            self.entries.push(CatalogCommand::PartitionMove(change));
+        }
+        Ok(())
+    }
+
+    /// Adds the entries of a wish. If it is refused, only the copy of the catalog may have changed.
+    pub(super) fn add_wish(&mut self, topic: TopicId, wish: TopicMoves) -> Result<(), Failure> {
+        let at = |number| TopicPartition { topic, partition: PartitionId(number) };
+        match wish {
+            TopicMoves::Spread => self.spread(topic),
+            TopicMoves::Replication(factor) => self.replicate(topic, factor),
+            TopicMoves::Place { partition, nodes } => {
+                let present = self.catalog.shard_of(at(partition));
+                let is_known = |node: &NodeId| self.catalog.node_phase(*node).is_some();
+                if present.is_some_and(|shard| self.catalog.replica_list(shard) != nodes)
+                    && nodes.iter().all(is_known)
+                {
+                    self.check_homes(at(partition), &nodes)?;
+                }
+                self.add(PartitionMoveChange::Place { at: at(partition), nodes })
+            }
+            TopicMoves::Cancel(partition) => self.cancel(topic, partition),
+        }
+    }
+
+    fn check_homes(&mut self, at: TopicPartition, nodes: &[NodeId]) -> Result<(), Failure> {
+        let bytes = self.sizes.get(&at).map_or(0, local_bytes);
+        let present = self.catalog.shard_of(at).map(|shard| self.catalog.voters_of(shard));
+        for node in nodes {
+            let incoming = self.incoming.entry(*node).or_default();
+            self.seen.check_home(&self.catalog, *node, *incoming + bytes).map_err(invalid)?;
+            // A node that has the partition now frees that copy after each move.
+            *incoming += if present.iter().flatten().any(|own| own == node) { 0 } else { bytes };
+        }
+        Ok(())
+    }
+
+    /// The balance would begin a cancelled move of its own again, so it pauses.
+    pub(super) fn cancel(&mut self, topic: TopicId, partition: Option<i32>) -> Result<(), Failure> {
+        let is_automatic = self.catalog.partition_moves().any(|own| {
+            (own.at.topic, own.reason) == (topic, PartitionMoveReason::Balance)
+                && partition.is_none_or(|number| number == own.at.partition.0)
+        });
+        if is_automatic {
+            let pause =
+                TopologyChange::SetBalance { is_paused: Some(true), rate: None, unpins: false };
+            self.catalog.change_topology(pause.clone()).map_err(|refusal| refused(&refusal))?;
+            self.entries.push(CatalogCommand::Topology(pause));
+        }
+        self.add(PartitionMoveChange::Cancel { topic, partition })
+    }
+
+    fn topic(&self, id: TopicId) -> Result<&TopicEntry, Failure> {
+        self.catalog.topic(id).ok_or_else(|| refused(&Refusal::NoTopic(id)))
+    }
+
+    /// Placed partitions return to the pool that has most of the topic, or else to the pool of the
+    /// highest factor among them.
+    fn spread(&mut self, id: TopicId) -> Result<(), Failure> {
+        let mut placement = future_placement(&self.catalog, self.topic(id)?);
+        let (mut pooled, mut placed) = (BTreeMap::new(), BTreeSet::new());
+        for entry in placement.shards.iter().filter_map(|shard| self.catalog.shard(*shard)) {
+            match self.catalog.is_placed(entry.shard) {
+                true => drop(placed.insert((entry.replication, entry.shard))),
+                false => *pooled.entry(entry.replication).or_insert(0_usize) += 1,
+            }
+        }
+        let most_used = pooled.iter().max_by_key(|(_, count)| **count).map(|(factor, _)| *factor);
+        let home = most_used.or(placed.last().map(|(factor, _)| *factor)).unwrap_or(1);
+        self.have_pool(home)?;
+        let view = self.seen.view(&self.catalog);
+        for (factor, pool) in &view.pools {
+            let joins = |shard| *factor == home && self.catalog.is_placed(shard);
+            view.spread(pool).spread(&mut placement, joins);
+        }
+        self.queue(placement, PartitionMoveReason::Spread)
+    }
+
+    /// Starts from the present shards, so that a change that is taken back copies nothing twice.
+    fn replicate(&mut self, id: TopicId, factor: u32) -> Result<(), Failure> {
+        let topic = self.topic(id)?;
+        let checked = topic.config.check_replication(factor.max(1));
+        checked
+            .map_err(|error| invalid(format!("change topic {:?} first: {error}", topic.name)))?;
+        let (present, mut placement) =
+            (topic.partition_shards.clone(), future_placement(&self.catalog, topic));
+        self.have_pool(factor)?;
+        let view = self.seen.view(&self.catalog);
+        let mut pool = view.spread(view.pools.get(&factor).map_or(&[], Vec::as_slice));
+        for (future, present) in placement.shards.iter_mut().zip(present) {
+            *future = if pool.contains(*future) { *future } else { present };
+        }
+        pool.spread(&mut placement, |_| true);
+        self.queue(placement, PartitionMoveReason::Replication)
+    }
+
+    fn have_pool(&mut self, replication: u32) -> Result<(), Failure> {
+        if self.catalog.pool(replication).is_some() {
+            return Ok(());
+        }
+        let core = &self.broker.core;
+        check_active(core)?;
+        let mut nodes = core.consensus.directory().staying();
+        nodes.retain(|info| self.catalog.node_phase(info.node) == Some(NodePhase::Active));
+        if !(1..=nodes.len()).contains(&(replication as usize)) {
+            return Err(invalid(format!(
+                "the active nodes can hold 1 to {} replicas of a topic, not {replication}: start more nodes, and wait until they are active",
+                nodes.len()
+            )));
+        }
+        let shards = spread_pool(&nodes, replication, core.options.cluster.shards_per_node);
+        self.catalog
+            .create_pool(replication, shards.clone())
+            .map_err(|refusal| refused(&refusal))?;
+        self.entries.push(CatalogCommand::CreatePool { replication, shards });
+        Ok(())
+    }
+
+    fn queue(
+        &mut self,
+        wanted: TopicPlacement,
+        reason: PartitionMoveReason,
+    ) -> Result<(), Failure> {
+        let topic = wanted.id;
+        let future = future_placement(&self.catalog, self.topic(topic)?);
+        let all = (0..).zip(wanted.shards).zip(future.shards);
+        let targets = Vec::from_iter(all.filter(|((_, to), from)| to != from).map(|(to, _)| to));
+        for &(number, to) in &targets {
+            let at = TopicPartition { topic, partition: PartitionId(number) };
+            if self.catalog.shard_of(at) != Some(to) {
+                self.check_homes(at, &self.catalog.voters_of(to))?;
+            }
+        }
+        targets.chunks(MOVES_PER_ENTRY).try_for_each(|targets| {
+            self.add(PartitionMoveChange::Queue { topic, reason, targets: targets.to_vec() })
+        })
+    }
+
+    /// Proposes the entries so far. Returns `false` after a new pool, whose shards may have other
+    /// ids than in the copy: the rest must be drafted again.
+    pub(super) async fn propose(&mut self, deadline: Instant) -> Result<bool, Failure> {
+        for entry in std::mem::take(&mut self.entries) {
+            let is_pool = matches!(entry, CatalogCommand::CreatePool { .. });
+            let command = if is_pool { entry } else { self.broker.audited(entry) };
+            self.broker
+                .core
+                .change_catalog(command, FailureCode::InvalidArgument, deadline)
+                .await?;
+            if is_pool {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    pub(super) async fn layout(&self, deadline: Instant) -> ClusterLayout {
+        let core = &self.broker.core;
+        let plan = core.plan_for(&self.catalog, &self.seen).await;
+        core.whole_layout(&self.catalog, &self.seen, &plan, deadline).await
+    }
+}
+
+fn check_active(core: &BrokerCore) -> Result<(), Failure> {
+    match core.is_active(Feature::PartitionMoves) {
+        true => Ok(()),
+        false => Err(failure(
+            FailureCode::Unsupported,
+            InactiveFeature(Feature::PartitionMoves).to_string(),
+        )),
+    }
+}
+
+#[boxed]
+pub(super) async fn move_partitions(
+    broker: &Broker,
+    name: &str,
+    wish: TopicMoves,
+    operation: ConfigOperation,
+) -> Result<ClusterLayout, Failure> {
+    loop {
+        let mut draft = MoveDraft::new(broker, broker.core.survey().await?);
+        let topic = draft.open(name, operation.deadline).await?;
+        draft.add_wish(topic, wish.clone())?;
+        if operation.validate_only || draft.propose(operation.deadline).await? {
+            return Ok(draft.layout(operation.deadline).await);
+        }
+    }
+}
+
+/// See [`NodeAdmin::reassign`](crate::admin::NodeAdmin::reassign).
+#[boxed]
+pub(super) async fn reassign(
+    broker: &Broker,
+    name: &str,
+    wishes: Vec<TopicMoves>,
+    deadline: Instant,
+) -> Result<Vec<Result<(), Failure>>, Failure> {
+    broker.core.catalog_barrier(deadline).await?;
+    let mut draft = MoveDraft::new(broker, broker.core.survey().await?);
+    let topic = draft.open(name, deadline).await?;
+    let mut outcomes = Vec::with_capacity(wishes.len());
+    for wish in wishes {
+        outcomes.push(match draft.add_wish(topic, wish) {
+            Ok(()) => draft.propose(deadline).await.map(drop),
+            refusal => refusal,
+        });
+    }
+    Ok(outcomes)
+}

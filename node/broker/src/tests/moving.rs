@@ -1,0 +1,276 @@
+//! Moves of a partition between two shards of one node, beside transactions, backups, erasures and
+//! changes of its topic.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::{Instant, sleep};
+use waymark_node_state::catalog::TopicPhase;
+use waymark_node_state::command::{PartitionMoveChange, PartitionMoveReason, TopologyChange};
+use waymark_node_state::groups::Actor;
+use waymark_node_state::moves::{MovePhase, PartitionMoveEntry, PartitionMoveStep};
+use waymark_node_state::topic_config::KeySet;
+use waymark_node_state::{CatalogCommand, Command};
+use waymark_proto::batch::header::{TRANSACTIONAL, field, seal};
+use waymark_proto::batch::{Compression, PlainRecord, ProducerStamp, encode};
+use waymark_proto::failure::FailureCode;
+use waymark_proto::ids::{NodeId, ShardId};
+
+use super::fixture::{BrokerFixture, TOPIC, at, batch, change, from, limits, sized, to};
+use super::queues::holds_unless;
+use crate::admin::{
+    BackupAdmin, ErasureAdmin, ErasureScope, InitRequest, KeyErasure, TransactionAdmin,
+    TransactionalProducer,
+};
+use crate::logs::{Append, PreparedWrite};
+
+const SECOND: Duration = Duration::from_secs(1);
+const FIRST: ShardId = ShardId(1);
+pub(super) const OTHER: ShardId = ShardId(2);
+
+impl BrokerFixture {
+    async fn change_catalog(&self, command: CatalogCommand) {
+        let code = FailureCode::InvalidArgument;
+        self.broker.core.change_catalog(command, code, change().deadline).await.unwrap();
+    }
+
+    /// Gives the pool a second shard, to which the balance moves nothing.
+    pub(super) async fn with_other_shard(self) -> Self {
+        let pause = TopologyChange::SetBalance { is_paused: Some(true), rate: None, unpins: false };
+        let shards = vec![vec![NodeId(1)]];
+        for change in [pause, TopologyChange::ExtendPool { replication: 1, size: 1, shards }] {
+            self.change_catalog(CatalogCommand::Topology(change)).await;
+        }
+        sleep(10 * SECOND).await;
+        self
+    }
+
+    /// Asks for a move of partition 0, and gives it the time that it needs if nothing holds it up.
+    pub(super) async fn move_to(&self, shard: ShardId) {
+        let (reason, targets) = (PartitionMoveReason::Reassignment, vec![(0, shard)]);
+        self.change_moves(PartitionMoveChange::Queue { topic: TOPIC, reason, targets }).await;
+    }
+
+    async fn change_moves(&self, change: PartitionMoveChange) {
+        self.change_catalog(CatalogCommand::PartitionMove(change)).await;
+        sleep(2 * SECOND).await;
+    }
+
+    fn home(&self) -> ShardId {
+        self.broker.core.shard_of(at(0)).unwrap()
+    }
+
+    fn phase_in(&self, shard: ShardId) -> Option<MovePhase> {
+        self.consensus.shard(shard)?.read(|state| Some(state.move_record(at(0))?.phase))
+    }
+
+    /// Takes steps of a move that the catalog does not have, so that no driver goes on with it.
+    async fn take_steps<const COUNT: usize>(&self, steps: [PartitionMoveStep; COUNT]) {
+        for step in steps {
+            let entry = Command::PartitionMove(PartitionMoveEntry { at: at(0), id: 1, step });
+            self.shard().propose(entry, change().deadline).await.unwrap();
+        }
+    }
+
+    async fn transactional(&self, id: &str) -> TransactionalProducer {
+        let (timeout_ms, client) = (Some(60_000), Actor::default());
+        let request = InitRequest { id: id.to_owned(), known: None, timeout_ms, client };
+        let identity = self.broker.init_transactions(request, change().deadline).await.unwrap();
+        let producer = TransactionalProducer { id: id.into(), identity };
+        self.broker.add_to_transaction(&producer, &[at(0)], None, change().deadline).await.unwrap();
+        producer
+    }
+
+    async fn prepare(&self, producer: &TransactionalProducer) -> PreparedWrite {
+        self.broker
+            .prepare_writes(producer, &[at(0)], false, change().deadline)
+            .await
+            .remove(0)
+            .unwrap()
+    }
+
+    async fn write_in(&self, write: PreparedWrite) -> Result<i64, FailureCode> {
+        let identity = write.write.producer;
+        let stamp = ProducerStamp { id: identity.id, epoch: identity.epoch, base_sequence: 0 };
+        let mut batch = batch(1, Some(stamp)).to_vec();
+        batch[field::ATTRIBUTES].copy_from_slice(&TRANSACTIONAL.to_be_bytes());
+        seal(&mut batch);
+        self.base_of(Append { transaction: Some(write), ..to(0, batch.into()) }).await
+    }
+
+    async fn all_bytes(&self) -> Bytes {
+        self.read(from(0, 0)).await.unwrap().bytes.join()
+    }
+}
+
+async fn two_shards(configs: &[(&str, &str)]) -> BrokerFixture {
+    BrokerFixture::with(limits(), configs).await.with_other_shard().await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_moves_away_and_back_and_has_the_same_bytes_after_a_restart() {
+    let node = two_shards(&[]).await;
+    for _ in 0..30 {
+        node.append(to(0, sized(2, 5_000, None))).await.unwrap();
+    }
+    for (shard, end) in [(OTHER, 60), (FIRST, 61)] {
+        let before = node.all_bytes().await;
+        node.move_to(shard).await;
+        assert_eq!((node.home(), node.all_bytes().await), (shard, before));
+        assert_eq!(node.base_of(to(0, batch(1, None))).await, Ok(end));
+    }
+    assert_eq!(node.phase_in(OTHER), Some(MovePhase::Dropped));
+    let before = node.all_bytes().await;
+    assert_eq!(node.restart().await.all_bytes().await, before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_throttled_move_that_is_cancelled_leaves_no_copy() {
+    holds_unless("cancelled-copy-stays", async || {
+        let node = two_shards(&[]).await;
+        for _ in 0..30 {
+            node.append(to(0, sized(1, 1_000, None))).await.unwrap();
+        }
+        node.change_moves(PartitionMoveChange::Throttle(Some(2_000))).await;
+        node.move_to(OTHER).await;
+        assert_eq!(node.phase_in(OTHER), Some(MovePhase::Arriving));
+        node.change_moves(PartitionMoveChange::Cancel { topic: TOPIC, partition: None }).await;
+        assert_eq!((node.home(), node.phase_in(FIRST)), (FIRST, Some(MovePhase::Stayed)));
+        node.phase_in(OTHER) == Some(MovePhase::Dropped)
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_move_waits_for_a_backup() {
+    holds_unless("freeze-under-backup", async || {
+        let node = two_shards(&[]).await;
+        let held = node.broker.hold_checkpoint(FIRST, change().deadline).await.unwrap();
+        node.move_to(OTHER).await;
+        let has_waited = node.home() == FIRST;
+        drop(held);
+        sleep(SECOND).await;
+        has_waited && node.home() == OTHER
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_move_keeps_a_new_transaction_out_only_for_its_pause_and_ends_after_the_open_ones() {
+    holds_unless("hold-never-ends", async || {
+        let node = two_shards(&[]).await;
+        let (first, second) =
+            (node.transactional("first").await, node.transactional("second").await);
+        node.write_in(node.prepare(&first).await).await.unwrap();
+        node.move_to(OTHER).await;
+        assert_eq!(node.write_in(node.prepare(&second).await).await, Err(FailureCode::NoLeader));
+        sleep(4 * SECOND).await;
+        let is_let_in = node.write_in(node.prepare(&second).await).await.is_ok();
+        assert_eq!(node.home(), FIRST);
+        for id in ["first", "second"] {
+            node.broker.abort_transaction(id, None, change().deadline).await.unwrap();
+        }
+        sleep(SECOND).await;
+        is_let_in && node.home() == OTHER
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_that_has_added_a_partition_before_its_move_ends_in_the_new_shard() {
+    for bug in ["write-follows-partition", "new-shard-gets-no-marker"] {
+        holds_unless(bug, async || {
+            let node = two_shards(&[]).await;
+            let producer = node.transactional("job").await;
+            let early = node.prepare(&producer).await;
+            node.move_to(OTHER).await;
+            if node.write_in(early).await.is_err() {
+                node.write_in(node.prepare(&producer).await).await.unwrap();
+            }
+            node.broker.abort_transaction("job", None, change().deadline).await.unwrap();
+            node.consensus.shard(OTHER).unwrap().read(|state| state.all_open_writes().count()) == 0
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_settings_reaches_a_partition_that_was_frozen_meanwhile() {
+    holds_unless("moving-partition-skipped", async || {
+        let node = BrokerFixture::start().await;
+        node.take_steps([PartitionMoveStep::Leave, PartitionMoveStep::Freeze]).await;
+        let ops = vec![("retention.ms".to_owned(), Some("5000".to_owned()))];
+        let keys = KeySet::Original;
+        node.change_catalog(CatalogCommand::AlterTopic {
+            topic: TOPIC,
+            ops,
+            keys,
+            expected_version: None,
+        })
+        .await;
+        sleep(SECOND).await;
+        node.take_steps([PartitionMoveStep::Reopen]).await;
+        sleep(SECOND).await;
+        let phase = node.broker.core.catalog(|catalog| catalog.topic(TOPIC).unwrap().phase);
+        assert_eq!(phase, Ok(TopicPhase::Ready));
+        node.shard().read(|state| state.partition(at(0)).unwrap().settings.retention_ms)
+            == Some(5_000)
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reset_waits_until_a_frozen_partition_has_its_floor() {
+    holds_unless("moving-is-final", async || {
+        let node = BrokerFixture::with(limits(), &[("retention.hold.groups", "billing")]).await;
+        node.take_steps([PartitionMoveStep::Leave, PartitionMoveStep::Freeze]).await;
+        let reopening = async {
+            sleep(SECOND).await;
+            node.take_steps([PartitionMoveStep::Reopen]).await;
+        };
+        let floors = [(at(0), 0)];
+        let lowering =
+            node.broker.core.lower_holds("billing", &floors, Instant::now() + 3 * SECOND);
+        futures::join!(lowering, reopening).0.contains_key(&at(0))
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_erasure_postpones_a_move_and_no_shard_has_the_value_afterwards() {
+    let node = two_shards(&[("cleanup.policy", "compact")]).await;
+    let key = Bytes::from_static(b"alice");
+    let value = Some(Bytes::from(vec![7; 1_000]));
+    let record = PlainRecord { key: Some(key.clone()), value, ..PlainRecord::default() };
+    for _ in 0..30 {
+        let batch = encode(std::slice::from_ref(&record), Compression::None, None).unwrap();
+        node.append(to(0, batch)).await.unwrap();
+    }
+    node.change_moves(PartitionMoveChange::Throttle(Some(2_000))).await;
+    node.move_to(OTHER).await;
+    let erasure = KeyErasure { id: 1, at: at(0), scope: ErasureScope::Key(key) };
+    let erase = async || node.broker.erase_key(erasure.clone(), change().deadline).await.unwrap();
+    assert!(erase().await.pending.is_some_and(|why| why.contains("postponed")));
+    sleep(2 * SECOND).await;
+    assert_eq!(node.phase_in(OTHER), Some(MovePhase::Dropped));
+    assert_eq!(erase().await.pending, None);
+    sleep(2 * SECOND).await;
+    assert_eq!(node.home(), OTHER);
+    assert!(node.all_bytes().await.len() < 1_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_files_of_an_erasure_wait_for_the_copy_of_a_cancelled_move() {
+    holds_unless("erasure-overlooks-move", async || {
+        let node = two_shards(&[("cleanup.policy", "compact")]).await;
+        let held = node.broker.hold_checkpoint(FIRST, change().deadline).await.unwrap();
+        node.move_to(OTHER).await;
+        let cancel = PartitionMoveChange::Cancel { topic: TOPIC, partition: None };
+        // The driver is in its pause, and has yet to see the cancellation.
+        node.change_catalog(CatalogCommand::PartitionMove(cancel)).await;
+        let pending = node.broker.erase_files(1, TOPIC, NodeId(1), change().deadline).await;
+        drop(held);
+        pending.unwrap().is_some_and(|why| why.contains("has yet to free a copy"))
+    })
+    .await;
+}

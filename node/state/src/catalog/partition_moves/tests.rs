@@ -1,0 +1,127 @@
+//! Tests of the catalog's moves of partitions.
+
+use waymark_node_base::mutants::holds_unless;
+use waymark_proto::ids::{NodeId, PartitionId};
+
+use super::*;
+use crate::command::PartitionMoveChange::{Begin, Cancel, End, Place, Postpone, Switch};
+use crate::command::{CatalogCommand, Command, TopologyChange};
+use crate::tests::arbitrary::{bootstrap, create, pool, topic};
+
+fn at() -> TopicPartition {
+    TopicPartition { topic: topic(1), partition: PartitionId(0) }
+}
+
+/// Has four nodes, and a topic whose one partition is in shard 1, on the nodes 1 to 3.
+fn with_topic() -> Catalog {
+    let mut catalog = Catalog::default();
+    let ready = CatalogCommand::TopicStep { topic: topic(1), version: 1 };
+    for command in [bootstrap(4), pool(3, 3), create(topic(1), "orders", 1), ready] {
+        catalog.apply(command).unwrap();
+    }
+    catalog
+}
+
+fn place(catalog: &mut Catalog, nodes: &[u32]) -> Result<Reply, Refusal> {
+    catalog.change_partition_moves(Place {
+        at: at(),
+        nodes: nodes.iter().copied().map(NodeId).collect(),
+    })
+}
+
+/// Begins the queued move.
+fn begin(catalog: &mut Catalog) -> PartitionMove {
+    let (_, QueuedMove { to, reason }) = catalog.queued_moves().next().unwrap();
+    catalog.apply(CatalogCommand::ShardInitialized { shard: to }).unwrap();
+    let from = catalog.shard_of(at()).unwrap();
+    catalog.change_partition_moves(Begin { at: at(), from, to, reason }).unwrap();
+    catalog.partition_move(at()).unwrap()
+}
+
+fn moving_to(nodes: &[u32]) -> (Catalog, PartitionMove) {
+    let mut catalog = with_topic();
+    place(&mut catalog, nodes).unwrap();
+    let moving = begin(&mut catalog);
+    (catalog, moving)
+}
+
+fn change(catalog: &mut Catalog, changes: impl IntoIterator<Item = PartitionMoveChange>) {
+    changes.into_iter().for_each(|change| _ = catalog.change_partition_moves(change).unwrap());
+}
+
+#[test]
+fn a_placed_partition_has_its_list_and_its_factor_and_its_shard_goes_when_it_leaves() {
+    let (mut catalog, first) = moving_to(&[4, 2]);
+    change(&mut catalog, [Switch(at(), first.id), End(at(), first.id)]);
+    assert_eq!(catalog.replica_list(first.to), [4, 2].map(NodeId));
+    assert_eq!((catalog.topic(topic(1)).unwrap().replication, catalog.pool(2)), (2, None));
+    catalog.apply(CatalogCommand::AddPartitions { topic: topic(1), total: 2 }).unwrap();
+    assert_eq!(catalog.topic(topic(1)).unwrap().partition_shards, [first.to; 2]);
+    catalog.apply(CatalogCommand::DeleteTopic { topic: topic(1), successor_epoch: None }).unwrap();
+    assert_eq!(catalog.shard(first.to), None);
+}
+
+#[test]
+fn an_unchanged_list_changes_nothing_and_a_wrong_one_names_its_cause() {
+    let mut catalog = with_topic();
+    let before = catalog.clone();
+    place(&mut catalog, &[1, 2, 3]).unwrap();
+    for (nodes, cause) in [(&[][..], "at least one"), (&[2, 2], "none twice"), (&[9], "no node 9")]
+    {
+        let refusal = place(&mut catalog, nodes).unwrap_err().to_string();
+        assert!(refusal.contains(cause), "{refusal}");
+    }
+    assert_eq!(catalog, before);
+}
+
+#[test]
+fn a_new_list_replaces_a_move_or_follows_one_that_has_switched_anyway() {
+    for has_switched in [false, true] {
+        let (mut catalog, first) = moving_to(&[4, 2, 1]);
+        place(&mut catalog, &[1, 2, 3]).unwrap();
+        assert!(catalog.partition_move(at()).unwrap().is_cancelled);
+        change(&mut catalog, has_switched.then_some(Switch(at(), first.id)));
+        change(&mut catalog, [End(at(), first.id)]);
+        let back = catalog.pending_move(at()).map(|next| next.to);
+        assert_eq!(back, has_switched.then_some(first.from));
+        assert_eq!(catalog.shard(first.to).is_some(), has_switched);
+    }
+}
+
+#[test]
+fn a_postponed_move_begins_again_under_a_higher_id_and_a_cancelled_one_does_not() {
+    let (mut catalog, first) = moving_to(&[4]);
+    change(&mut catalog, [Postpone(at(), first.id), End(at(), first.id)]);
+    let second = begin(&mut catalog);
+    change(&mut catalog, [End(at(), first.id), Cancel { topic: topic(1), partition: None }]);
+    assert!(
+        second.id > first.id && catalog.change_partition_moves(Switch(at(), first.id)).is_err()
+    );
+    change(&mut catalog, [End(at(), second.id)]);
+    assert_eq!((catalog.pending_move(at()), catalog.shard(second.to)), (None, None));
+}
+
+#[test]
+fn a_move_never_switches_to_a_shard_that_the_catalog_has_dropped() {
+    let (mut catalog, moving) = moving_to(&[4]);
+    assert!(catalog.shards_in_use().contains(&moving.to));
+    catalog.change_topology(TopologyChange::DropShard(moving.to)).unwrap();
+    assert!(catalog.change_partition_moves(Switch(at(), moving.id)).is_err());
+    assert!(catalog.partition_move(at()).unwrap().is_cancelled);
+}
+
+#[test]
+fn the_deletion_of_a_topic_reaches_the_target_of_its_move() {
+    holds_unless("past-shards-forgotten", || {
+        let (mut catalog, targets) = (with_topic(), vec![(0, ShardId(2))]);
+        let reason = PartitionMoveReason::Spread;
+        change(&mut catalog, [PartitionMoveChange::Queue { topic: topic(1), reason, targets }]);
+        begin(&mut catalog);
+        catalog
+            .apply(CatalogCommand::DeleteTopic { topic: topic(1), successor_epoch: None })
+            .unwrap();
+        assert_eq!(catalog.partition_moves().count(), 0);
+        let close = (ShardId(2), Command::ClosePartitions { topic: topic(1) });
+        catalog.unfinished_steps().any(|step| step.commands.contains(&close))
+    });
+}
