@@ -29,6 +29,8 @@ pub struct Scenario {
     pub(crate) kafka_clients: KafkaClients,
     /// Whether a client-assigned group runs beside the load.
     pub(crate) has_assigning_members: bool,
+    /// Whether an operator moves partitions during its storm.
+    pub(crate) moves_partitions: bool,
     /// The faults that may explain a warning in a node's log.
     pub(crate) fault_kinds: &'static [FaultKind],
     /// Whether the plan's seconds decide how long it lasts.
@@ -79,6 +81,7 @@ impl Scenario {
             pace: Pace::BUSY,
             kafka_clients: KafkaClients::None,
             has_assigning_members: false,
+            moves_partitions: false,
             fault_kinds: &[],
             is_timed: false,
             before_load: |_| Ok(()),

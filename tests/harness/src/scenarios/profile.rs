@@ -100,6 +100,7 @@ profiles! {
     Shrink = super::elastic::shrinking::SCENARIO,
     DroppedShard = super::elastic::shrinking::dropped_shard::SCENARIO,
     InterruptedMoves = super::elastic::interrupted_moves::SCENARIO,
+    InterruptedPartitionMoves = super::elastic::partition_moves::INTERRUPTED,
     Balance = super::elastic::balance::SCENARIO,
     RackLost = super::elastic::racks::RACK_LOST,
     ThirtyNodes = super::elastic::racks::THIRTY_NODES,
@@ -108,6 +109,7 @@ profiles! {
     Idle100Nodes = super::elastic::idle_nodes::HUNDRED,
     Tiering = super::tiering::STORM,
     AllWorkloads = super::storm::ALL_WORKLOADS,
+    MovingPartitions = super::elastic::partition_moves::IN_A_STORM,
     Swarm = super::storm::SWARM,
 }
 

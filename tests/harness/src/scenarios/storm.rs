@@ -48,6 +48,7 @@ pub(super) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
     let mut group_run = if plan.has_group() { Some(GroupRun::begin(sim)?) } else { None };
     let mut workloads = storm_workloads::begin_all(plan, sim)?;
     let mut faults = FaultInjector::new(plan, sim);
+    let mover = plan.scenario().moves_partitions.then(|| sim.start_moving_partitions());
     let end = sim.hosts.elapsed() + Duration::from_secs(plan.seconds);
     if let Some(group_run) = &mut group_run {
         group_run.expect_outages(sim);
@@ -60,6 +61,7 @@ pub(super) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
     } else {
         faults.run_for(sim, Duration::from_secs(plan.seconds))?;
     }
+    mover.iter().for_each(futures::future::AbortHandle::abort);
     faults.end_all(sim);
     workloads.iter_mut().for_each(|workload| workload.after_faults());
     // With one node frozen, a stalled sync on another would block all commits.

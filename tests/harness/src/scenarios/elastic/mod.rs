@@ -4,6 +4,7 @@ pub(super) mod balance;
 pub(super) mod growing;
 pub(super) mod idle_nodes;
 pub(super) mod interrupted_moves;
+pub(super) mod partition_moves;
 pub(super) mod racks;
 pub(super) mod shrinking;
 pub(super) mod unmounted_disks;
