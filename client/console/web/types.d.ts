@@ -138,7 +138,12 @@ interface Move {
   id: Maybe<number>; shard: number; from: number[]; to: number[]; reason: string; step: string; bytes: number;
   copied_bytes: number; bytes_per_second: Maybe<number>; time_left_ms: number;
 }
+interface PartitionMove {
+  id: Maybe<number>; topic: string; partition: number; from: number[]; to: number[]; reason: string; stage: string; bytes: number;
+  copied_bytes: number; waits_for: Maybe<string>; time_left_ms: number;
+}
 interface ClusterMap {
+  partition_moves: PartitionMove[]; partition_move_count: number;
   nodes: ClusterNode[]; shards: Maybe<Shard[]>; moves: Move[]; move_count: number; time_left_ms: number; paused: boolean;
   obstacles: string[]; versions?: Record<number, string>; cluster_id?: Maybe<string>;
 }

@@ -53,10 +53,12 @@ fn node(layout: &ClusterLayout, node: &NodeLayout) -> Value {
 /// Returns the nodes with their replicas and moves.
 pub(super) fn map(layout: &ClusterLayout) -> Value {
     let is_small = layout.nodes.len() <= MOST_MAP_NODES && layout.shards.len() <= MOST_MAP_SHARDS;
+    let partition_moves = &layout.partition_moves;
     json!({
         "nodes": layout.nodes.iter().map(|it| node(layout, it)).collect::<Vec<_>>(),
         "shards": is_small.then_some(&layout.shards),
         "moves": layout.moves[..layout.moves.len().min(MOST_LISTED)], "move_count": layout.moves.len(),
+        "partition_moves": partition_moves[..partition_moves.len().min(MOST_LISTED)], "partition_move_count": partition_moves.len(),
         "time_left_ms": layout.time_left_ms, "paused": layout.paused, "obstacles": layout.obstacles,
     })
 }

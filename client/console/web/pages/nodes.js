@@ -111,6 +111,31 @@ const MOVE_COLUMNS = [
   { label: 'Time left', kind: 'number', cell: (it) => duration(it.time_left_ms) },
 ];
 
+/** @param {PartitionMove} move */
+const copiedPart = (move) => (move.bytes ? move.copied_bytes / move.bytes : Number(move.stage === 'switching'));
+
+/** @type {Columns<PartitionMove>} */
+const PARTITION_MOVE_COLUMNS = [
+  { label: 'Partition', cell: (move) => name(`${move.topic}/${move.partition}`) },
+  { label: 'Move', cell: (move) => `From ${nodeNames(move.from)} to ${nodeNames(move.to)}` },
+  { label: 'Reason', cell: (move) => sentence(move.reason) },
+  { label: 'Step', cell: (move) => html`<span class=${move.id == null ? 'muted' : null}>${sentence(move.stage)}</span>
+    ${move.waits_for && html`<small>${name(sentence(move.waits_for))}</small>`}` },
+  { label: 'Progress', kind: 'wide', cell: (move) => meter(copiedPart(move), `${Math.floor(100 * copiedPart(move))} % copied`) },
+  { label: 'Copied', kind: 'number', cell: (move) => `${bytes(move.copied_bytes)} of ${bytes(move.bytes)}` },
+  { label: 'Time left', kind: 'number', cell: (move) => duration(move.time_left_ms) },
+];
+
+/** @param {{ map: ClusterMap }} props */
+function PartitionMovesCard({ map }) {
+  const { partition_moves: moves, partition_move_count: all } = map;
+  const tools = all > moves.length && html`<span class="muted">The first ${count(moves.length)}</span>`;
+  return html`<${Card} title="Moving partitions" tools=${tools}>
+    <${Table} label="Moving partitions" columns=${PARTITION_MOVE_COLUMNS} rows=${moves}
+      id=${(/** @type {PartitionMove} */ move) => `${move.topic}/${move.partition} ${move.id}`} />
+  <//>`;
+}
+
 /** @param {{ map: ClusterMap }} props */
 function MapCard({ map }) {
   const { topic = '' } = route().params;
@@ -134,6 +159,7 @@ export default function NodesPage() {
     ${map.paused && html`<${Banner} tone="note">The automatic balance is paused until <code>waymark cluster balance --resume</code>.<//>`}
     <${MapCard} map=${map} />
     <${NodeTable} map=${map} refusal=${refusal} />
+    ${map.partition_move_count > 0 && html`<${PartitionMovesCard} map=${map} />`}
     ${map.move_count > 0 && html`<${Card} title=${plural(map.move_count, 'move')} tools=${html`<span class="muted">About ${duration(map.time_left_ms)} left</span>`}>
       <${Table} label="Moves" columns=${MOVE_COLUMNS} rows=${map.moves} id=${(/** @type {Move} */ it) => `${it.shard} ${it.from} ${it.to}`} />
     <//>`}`;
