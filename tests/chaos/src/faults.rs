@@ -72,6 +72,8 @@ named_enum! {
         Move = "move",
         /// The same, but only once the node is removed.
         Replace = "replace",
+        /// An operator moves a partition of each topic, and a node is killed while they move back.
+        MovePartitions = "move-partitions",
         /// A partition's leader is cut off from the coordinator of transactions that are just
         /// sending it their first batches.
         CutCoordinator = "cut-coordinator",
@@ -135,7 +137,7 @@ impl ChaosFault {
             | Self::RotReferences
             | Self::LostReferences => (100, 1_000),
             Self::Freeze | Self::Cut | Self::Mute | Self::CutLink => (300, 8_000),
-            Self::SlowLink | Self::NoBucket => (2_000, 8_000),
+            Self::SlowLink | Self::NoBucket | Self::MovePartitions => (2_000, 8_000),
             // Some of these should be long enough for the node to give up its leaderships.
             Self::SlowNode => (5_000, 15_000),
             Self::FullDisk => (3_000, 8_000),
@@ -213,6 +215,7 @@ impl ChaosFault {
             Self::Drain => change(cluster, PlannedChange::Drain(node)).await,
             Self::Move => change(cluster, PlannedChange::Move(node)).await,
             Self::Replace => change(cluster, PlannedChange::Replacement(node)).await,
+            Self::MovePartitions => change(cluster, PlannedChange::Partitions(node)).await,
             Self::CutCoordinator => kafka.cut_coordinator(cluster, random).await.map(Undo::Lost),
             Self::KillClients => kafka.kill(random).await.map(Undo::DeadClients),
             Self::NoBucket => tiers::set_mounted(cluster, false).map(|()| Undo::Unmounted),

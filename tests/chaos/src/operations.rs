@@ -1,10 +1,11 @@
-//! Makes an operator's planned changes with the shipped commands: transfers, drains and moves of
-//! replicas. Never chooses the node.
+//! Makes an operator's planned changes with the shipped commands: transfers, drains, and moves of
+//! replicas and of partitions. Never chooses the node.
 
 use std::time::Duration;
 use std::{fmt, io};
 
 use tokio::time::{Instant, sleep};
+use waymark_client::{Client, ClientConfig};
 
 use super::cluster::{ChaosCluster, SPARE};
 use super::runner::{PATIENCE, ask};
@@ -20,6 +21,9 @@ pub(super) enum PlannedChange {
     Move(u32),
     /// All of them have moved, and the node is removed.
     Replacement(u32),
+    /// The first partition of each topic moves to a shard that it leads. It is killed while they
+    /// move back.
+    Partitions(u32),
 }
 
 impl PlannedChange {
@@ -31,6 +35,12 @@ impl PlannedChange {
             Self::Drain(node) => insist(cluster, &format!("cluster drain {node}")).await,
             Self::Move(node) => replace(cluster, node, "").await,
             Self::Replacement(node) => replace(cluster, node, " --wait 5m").await,
+            Self::Partitions(node) => {
+                let others = cluster.nodes().filter(|other| *other != node);
+                let list = others.fold(node.to_string(), |list, other| format!("{list},{other}"));
+                for_each_topic(cluster, |topic| format!("topic move {topic}/0 --to-nodes {list}"))
+                    .await
+            }
         }
     }
 
@@ -43,6 +53,12 @@ impl PlannedChange {
                 insist(cluster, &format!("cluster remove {SPARE} --wait 5m")).await?;
                 cluster.machine(SPARE).kill()
             }
+            Self::Partitions(node) => {
+                for_each_topic(cluster, |topic| format!("topic spread {topic}")).await?;
+                cluster.machine(node).kill()?;
+                cluster.start(node)?;
+                for_each_topic(cluster, |topic| format!("topic spread {topic} --wait 5m")).await
+            }
         }
     }
 }
@@ -54,6 +70,7 @@ impl fmt::Display for PlannedChange {
             Self::Drain(node) => write!(f, "node {node} is drained"),
             Self::Move(node) => write!(f, "replicas move from node {node} to node {SPARE}"),
             Self::Replacement(node) => write!(f, "node {node} is replaced by node {SPARE}"),
+            Self::Partitions(node) => write!(f, "partitions move to node {node}"),
         }
     }
 }
@@ -63,6 +80,18 @@ async fn replace(cluster: &mut ChaosCluster, node: u32, options: &str) -> io::Re
     // An earlier change may have removed it.
     insist(cluster, &format!("cluster add {SPARE}")).await?;
     insist(cluster, &format!("cluster replace {node} --with {SPARE}{options}")).await
+}
+
+async fn for_each_topic(
+    cluster: &ChaosCluster,
+    command: impl Fn(&str) -> String,
+) -> io::Result<()> {
+    let client = Client::connect(ClientConfig::new(cluster.bootstrap())).await;
+    let topics = client.map_err(io::Error::other)?.admin().list_topics().await;
+    for topic in topics.map_err(io::Error::other)? {
+        insist(cluster, &command(&topic.name)).await?;
+    }
+    Ok(())
 }
 
 /// Repeats a command until it succeeds: the cluster may still be recovering from the last fault.
