@@ -140,6 +140,7 @@ async fn the_requests_of_a_throttled_user_wait_without_memory() {
     };
     // The crowd waits for ten seconds at most, which a busy machine may spend on the other user.
     for _attempt in 0..4 {
+        let began = tokio::time::Instant::now();
         send(connect(&ann).await).await;
         // There, some of 200 handshakes at once would time out too.
         let mut crowd = Vec::new();
@@ -150,6 +151,10 @@ async fn the_requests_of_a_throttled_user_wait_without_memory() {
             _ = select_all(crowd.into_iter().map(|stream| Box::pin(send(stream)))) => {}
             () = another() => return,
         }
+        assert!(
+            began.elapsed() >= Duration::from_secs(10),
+            "the crowd has not waited for its pause"
+        );
     }
     panic!("the throttled user was always served before the other one");
 }
