@@ -2,7 +2,7 @@
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
 # Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
-# for compaction, security, moves, removal, schemas, standby, apps, queues, which needs Go, mirror, which needs a JDK with Maven,
+# for compaction, security, moves, removal, partitions, schemas, standby, apps, queues, which needs Go, mirror, which needs a JDK with Maven,
 # tiering, which needs micromamba, curl and Python 3, and console, which needs Chromium and `npm ci` in client/console.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
@@ -233,6 +233,29 @@ removal() {
     echo "$((SECONDS - began)) s" | say "the removal of one of six nodes:"
 }
 
+# Under load, each of 24 partitions moves to two replicas and back to three. Then a tiered partition moves.
+partitions() {
+    mkdir -p "$folder/bucket"
+    start "[broker]
+retention_interval = \"1 s\"
+[bucket]
+url = \"file://$folder/bucket\"
+local_retention = \"1 s\""
+    local load=(rate --topic moving --partitions 24 --rate "${RATE:-10000}" --secs 40)
+    bench "${load[@]}" | say "before the moves"
+    bench "${load[@]}" | say "during the moves" &
+    for factor in 2 3; do "$waymark" topic replication moving --to $factor --wait > /dev/null; done
+    wait $!
+    grep -ho 'paused_ms.\{1,2\}[0-9]\+' "$folder"/?.log | grep -o '[0-9]\+$' | sort -n |
+        awk '{ms[NR] = $1} END {print "median " ms[int((NR + 1) / 2)] " ms, longest " ms[NR] " ms, of " NR}' | say "pause of a switch:"
+    "$waymark" topic create tiered --partitions 1 -c remote.storage.enable=true -c segment.ms=1000 > /dev/null
+    seq --format %01000.0f 100000 | "$waymark" produce tiered -z none > /dev/null
+    sleep 20
+    "$waymark" topic move tiered/0 --to-nodes 3,2 --dry-run | grep 'to copy' | say "plan for 100 MB in the bucket:"
+    "$waymark" topic move tiered/0 --to-nodes 3,2 --wait > /dev/null
+    "$waymark" topic describe tiered | say "after its move:"
+}
+
 # Prints the processor time that the console's thread has used, in ms.
 console_time() {
     local thread; thread=$(dirname "$(grep -lx console "/proc/$(cat "$folder/1.pid")"/task/*/comm)")
@@ -284,7 +307,7 @@ queues() {
 . tests/bench-standby.sh
 . tests/bench-tiering.sh
 
-for part in ${ONLY:-load beside passes security moves removal mirror standby schemas queues apps tiering console}; do
+for part in ${ONLY:-load beside passes security moves removal partitions mirror standby schemas queues apps tiering console}; do
     $part
     stop
 done

@@ -1,4 +1,4 @@
-//! Runs the programs of Kafka's ecosystem that `.ci/run` leaves out, each while a node is killed.
+//! Runs the programs of Kafka's ecosystem that `.ci/run` leaves out, while nodes die or join.
 
 use std::fs;
 use std::path::Path;
@@ -7,8 +7,9 @@ use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::commands::waymark;
 use crate::compacted_topic::{FREQUENT_PASSES, compact};
 use crate::kafka_clients::exactly_once::copies_exactly_once;
+use crate::kafka_clients::exactly_once::growth::copies_while_the_cluster_grows;
 use crate::kafka_clients::libraries::{
-    ClientProgram, FAUST, FLINK, JAVA, JAVA_3, LIBRDKAFKA, MIRROR_MAKER, QUIX,
+    ClientProgram, EXACTLY_ONCE_STREAMS, FAUST, FLINK, JAVA, JAVA_3, LIBRDKAFKA, MIRROR_MAKER, QUIX,
 };
 use crate::kafka_clients::member::{ConsumerProcess, Read};
 use crate::kafka_clients::requests::{coordinator, leader};
@@ -65,6 +66,15 @@ async fn flinks_exactly_once_sink_recovers_from_its_checkpoints() {
     // One probes for the transactions that it must abort, and the other lists them.
     let jobs = ["INCREMENTING", "POOLING"].map(|naming| (flink.clone().with("NAMING", naming), 1));
     copies_exactly_once(jobs.into()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs programs of Kafka's ecosystem: see docs/testing.md"]
+async fn streams_flink_and_a_queue_go_on_while_three_nodes_become_twelve() {
+    let programs = [EXACTLY_ONCE_STREAMS, FLINK].map(ClientProgram::install);
+    let [Some(streams), Some(flink)] = programs else { return };
+    let flink = flink.with("NAMING", "INCREMENTING").with("RESTARTS", "none");
+    copies_while_the_cluster_grows(vec![(streams, 1), (flink, 1)]).await;
 }
 
 fn start_mirror(mirror: &ClientProgram, from: &str, to: &str, folder: &Path) -> ConsumerProcess {

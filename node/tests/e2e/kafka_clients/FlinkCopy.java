@@ -29,6 +29,7 @@ public class FlinkCopy {
                 "execution.checkpointing.interval", "500 ms",
                 "execution.checkpointing.dir", checkpoints.toUri().toString(),
                 "execution.checkpointing.externalized-checkpoint-retention", "RETAIN_ON_CANCELLATION",
+                "restart-strategy.type", System.getenv().getOrDefault("RESTARTS", "exponential-delay"),
                 "rest.bind-address", "127.0.0.1"));
         newestCheckpoint(checkpoints).ifPresent(file -> settings.setString("execution.state-recovery.path", file.toUri().toString()));
         StreamExecutionEnvironment flink = StreamExecutionEnvironment.createLocalEnvironment(2, settings);

@@ -4,6 +4,7 @@
 //! `TO`, as a member of the group `TO` with the transactional id `NAME`. After an error it may
 //! simply end.
 
+pub(crate) mod growth;
 mod setbacks;
 
 use std::collections::BTreeMap;
@@ -29,12 +30,13 @@ struct CopyJob {
     program: ClientProgram,
     to: String,
     workers: Vec<Option<ConsumerProcess>>,
+    restarts: usize,
 }
 
 impl CopyJob {
     fn supervise(&mut self, address: &str, folder: &Path) {
         for (number, worker) in self.workers.iter_mut().enumerate() {
-            worker.take_if(ConsumerProcess::has_ended);
+            self.restarts += usize::from(worker.take_if(ConsumerProcess::has_ended).is_some());
             worker.get_or_insert_with(|| {
                 let mut command = self.program.command([
                     "copy",
@@ -59,6 +61,18 @@ struct CopyRun {
 }
 
 impl CopyRun {
+    /// Creates a topic of so many partitions for each program. Starts no worker yet.
+    async fn new(cluster: Cluster, programs: Vec<(ClientProgram, usize)>, partitions: u32) -> Self {
+        let copy = |(number, (program, workers)): (usize, (ClientProgram, usize))| {
+            let to = format!("copy-{number}");
+            cluster.run(&format!("topic create {to} --partitions {partitions}"));
+            CopyJob { program, to, workers: (0..workers).map(|_| None).collect(), restarts: 0 }
+        };
+        let copies = programs.into_iter().enumerate().map(copy).collect();
+        let writer = cluster.client().await.atomic_writer("inputs").await.unwrap();
+        Self { cluster, writer, copies, folder: tempfile::tempdir().unwrap(), next_input: 0 }
+    }
+
     /// Counts the committed records of a topic by their value.
     fn values(&self, topic: &str) -> BTreeMap<String, u32> {
         let mut counts = BTreeMap::new();
@@ -121,15 +135,7 @@ impl CopyRun {
 /// Runs each program with so many workers.
 pub(crate) async fn copies_exactly_once(programs: Vec<(ClientProgram, usize)>) {
     let (cluster, client) = Cluster::start_for_kafka("").await.with_topic(2).await;
-    let copy = |(number, (program, workers)): (usize, (ClientProgram, usize))| {
-        let to = format!("copy-{number}");
-        cluster.run(&format!("topic create {to} --partitions 3"));
-        CopyJob { program, to, workers: (0..workers).map(|_| None).collect() }
-    };
-    let copies = programs.into_iter().enumerate().map(copy).collect();
-    let (writer, folder) =
-        (client.atomic_writer("inputs").await.unwrap(), tempfile::tempdir().unwrap());
-    let mut run = CopyRun { cluster, writer, copies, folder, next_input: 0 };
+    let mut run = CopyRun::new(cluster, programs, 3).await;
     run.add_inputs().await;
     for (round, node) in [1, 2].into_iter().enumerate() {
         write_and_abort(&run.cluster, &client, "aborted").await;

@@ -56,7 +56,7 @@ pub(super) const CONNECT: Library = Library { package: "connect-file", build: an
 pub(crate) const MIRROR_MAKER: Library = Library { package: "connect-mirror", build: any_class };
 pub(crate) const FAUST: Library = Library { package: "faust", build: faust };
 pub(crate) const QUIX: Library = Library { package: "quixstreams", build: quix };
-pub(super) const EXACTLY_ONCE_STREAMS: Library =
+pub(crate) const EXACTLY_ONCE_STREAMS: Library =
     Library { package: "kafka-streams-4-3", build: exactly_once_streams };
 pub(crate) const FLINK: Library = Library { package: "flink", build: flink };
 /// Clients of a schema registry.

@@ -24,6 +24,7 @@ mod offsets;
 mod producers;
 mod quotas;
 mod racks;
+mod reassignment;
 mod rebalances;
 pub(crate) mod requests;
 mod scenarios;

@@ -6,6 +6,7 @@ mod development;
 mod empty_disks;
 mod joining;
 mod mistakes;
+pub(crate) mod partitions;
 mod true_causes;
 mod under_load;
 
