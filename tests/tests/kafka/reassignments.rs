@@ -1,16 +1,14 @@
-//! The answers to a tool that places replicas.
-
-use std::time::Duration;
+//! The answers to a tool that places replicas. No partition moves here, because that would change
+//! the leaders under the other tests of the shared cluster.
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsRequest, BrokerId,
 };
-use tokio::time::{Instant, sleep};
 
-use crate::requester::{Requester, from_offset, topic_name};
+use crate::requester::{Requester, topic_name};
 use crate::shared_cluster::on_one_node_and_on_three;
 
 fn request(
@@ -49,35 +47,5 @@ fn a_list_that_cannot_be_met_is_refused_and_an_unchanged_one_does_nothing() {
         let resized = request("assigned", &[(0, Some(&twice))]);
         let resized = resized.with_allow_replication_factor_change(false);
         assert_eq!(error_codes(&mut client, resized).await, [38]);
-    });
-}
-
-#[test]
-fn a_partition_moves_to_its_list_with_its_records_and_a_higher_epoch() {
-    on_one_node_and_on_three(async |mut client| {
-        client.create_topic("reassigned", 1, &[]).await;
-        client.write("reassigned", 0, "before").await;
-        let before = client.described("reassigned").await.partitions.remove(0);
-        let wanted = Vec::from_iter(before.replica_nodes.iter().rev().take(2).copied());
-        assert_eq!(
-            error_codes(&mut client, request("reassigned", &[(0, Some(&wanted))])).await,
-            [0]
-        );
-
-        let deadline = Instant::now() + Duration::from_secs(60);
-        let after = loop {
-            let listed = client.ask(1, ListPartitionReassignmentsRequest::default(), 0).await;
-            let after = client.described_by(1, "reassigned").await.partitions.remove(0);
-            if listed.topics.is_empty() && after.leader_id == wanted[0] {
-                break after;
-            }
-            assert!(Instant::now() < deadline, "{listed:?}, {after:?}");
-            sleep(Duration::from_millis(100)).await;
-        };
-        assert_eq!(after.replica_nodes, wanted);
-        assert!(client.nodes == 1 || after.leader_epoch > before.leader_epoch, "{after:?}");
-        assert_eq!(client.write("reassigned", 0, "after").await, 1);
-        assert_eq!(client.fetch("reassigned", from_offset(0, 0)).await.high_watermark, 2);
-        client.delete_topic("reassigned").await;
     });
 }

@@ -33,7 +33,7 @@ async fn replicas_of(client: &Client, partition: usize) -> Vec<i32> {
 
 /// Starts a move of a topic's first partition that is too slow to end, and waits for its copy.
 async fn begin_slow_move(cluster: &Cluster, topic: &str, nodes: &str) -> Value {
-    cluster.run("cluster balance --rate 16KiB");
+    cluster.run("cluster balance --rate 64KiB");
     cluster.run(&format!("topic move {topic}/0 --to-nodes {nodes}"));
     eventually("the target has a part of the partition", async || {
         let moving = cluster.json("cluster moves")["partition_moves"][0].take();
@@ -114,7 +114,7 @@ async fn a_cancellation_a_deletion_and_an_erasure_each_leave_no_hidden_copy() {
     cluster.run("topic delete orders");
     cluster.run("topic create people -p 1 -c cleanup.policy=compact");
     cluster.run("topic move people/0 --to-nodes 1 --wait 1m");
-    let others = (0..4_000).map(|key| format!("{key}:{key:0500}\n")).collect::<String>();
+    let others = (0..8_000).map(|key| format!("{key}:{key:0500}\n")).collect::<String>();
     let lines = format!("ann:{SECRET}\n{others}");
     cluster.run_with("produce people -z none --key-separator : -X batch.size=4096", &lines);
 
