@@ -35,9 +35,9 @@ const NO_CANCELLING: &str = "the partition's whole shard moves: find the move wi
     `waymark cluster moves`, and use `waymark cluster cancel`";
 
 /// An error code and its message.
-type Verdict = (i16, Option<StrBytes>);
+type PartitionAnswer = (i16, Option<StrBytes>);
 
-fn refusal(code: i16, why: &'static str) -> Verdict {
+fn refusal(code: i16, why: &'static str) -> PartitionAnswer {
     (code, Some(StrBytes::from_static_str(why)))
 }
 
@@ -152,7 +152,7 @@ impl KafkaService {
         &self,
         topic: &ReassignableTopic,
         may_resize: bool,
-    ) -> Result<Vec<Verdict>, Failure> {
+    ) -> Result<Vec<PartitionAnswer>, Failure> {
         let indexes: Vec<i32> =
             topic.partitions.iter().map(|asked| asked.partition_index).collect();
         let known = self.names.topic_with(&self.guard, &topic.name, &indexes).await?;
@@ -169,7 +169,7 @@ impl KafkaService {
             true => Vec::new().into_iter(),
             false => self.admin().reassign(&topic.name, asked, deadline).await?.into_iter(),
         };
-        let verdict = |wish: Result<_, Verdict>| match wish.map(|_| outcomes.next()) {
+        let verdict = |wish: Result<_, PartitionAnswer>| match wish.map(|_| outcomes.next()) {
             Err(verdict) => verdict,
             Ok(Some(Err(failure))) if failure.code == FailureCode::InvalidArgument => {
                 (INVALID_REPLICA_ASSIGNMENT, Some(StrBytes::from_string(failure.message.clone())))
@@ -186,7 +186,7 @@ impl KafkaService {
         location: Option<&PartitionLocation>,
         wanted: Option<&[BrokerId]>,
         may_resize: bool,
-    ) -> Result<TopicMoves, Verdict> {
+    ) -> Result<TopicMoves, PartitionAnswer> {
         let location = location
             .ok_or(refusal(UNKNOWN_TOPIC_OR_PARTITION, "the topic has no such partition"))?;
         let partition = location.partition.0;

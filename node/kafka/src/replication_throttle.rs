@@ -1,5 +1,5 @@
 //! The throttle of `kafka-reassign-partitions`. Kafka has rates for each broker, to which the tool
-//! gives one value. Here that value limits each reassignment, and a node takes part in one at a time.
+//! gives one value. Here it limits each reassignment, and a node takes part in one at a time.
 
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::protocol::StrBytes;

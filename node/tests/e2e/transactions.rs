@@ -125,8 +125,12 @@ async fn a_coordinator_at_its_limit_takes_a_new_id_once_an_old_one_has_expired()
     });
     assert!(futures::future::join_all(others).await.iter().any(Result::is_err), "some wait");
     eventually("the ids expire", async || {
-        let listed = cluster.run("transaction list --all");
-        listed.contains("no transactional ids").then_some(()).ok_or(listed)
+        // The command fails if a busy node does not answer in time.
+        let ran = crate::commands::waymark(&cluster, "transaction list --all", "");
+        let listed = String::from_utf8(ran.stdout).unwrap();
+        (ran.status.success() && listed.contains("no transactional ids"))
+            .then_some(())
+            .ok_or(listed)
     })
     .await;
     first.write().records([record("later")]).commit().await.unwrap();

@@ -4,9 +4,7 @@
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
-use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId,
-};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
 
 use crate::requester::{Requester, topic_name};
 use crate::shared_cluster::on_one_node_and_on_three;

@@ -1,5 +1,5 @@
-//! Takes the steps of a move, each after the one before it has committed. The source's state and the
-//! catalog say which step is next, so any of them may be repeated by any leader.
+//! Takes the steps of a move, each after the one before it has committed. The source's state and
+//! the catalog say which step is next, so any of them may be repeated by any leader.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) async fn drive(core: &BrokerCore, source: Shard, moving: PartitionMov
     let steps = MoveSteps { core, source, target: moving.to, at: moving.at, id: moving.id };
     let hold = TransactionHold::default();
     let mut driver =
-        Driver { steps: &steps, hold: &hold, copier: Copier::default(), frozen_at: None };
+        MoveDriver { steps: &steps, hold: &hold, copier: Copier::default(), frozen_at: None };
     tokio::select! {
         biased;
         () = driver.run() => {}
@@ -36,7 +36,7 @@ pub(super) async fn drive(core: &BrokerCore, source: Shard, moving: PartitionMov
     core.consensus.report_partition_move(moving.id, None);
 }
 
-struct Driver<'a> {
+struct MoveDriver<'a> {
     steps: &'a MoveSteps<'a>,
     hold: &'a TransactionHold,
     copier: Copier,
@@ -44,7 +44,7 @@ struct Driver<'a> {
     frozen_at: Option<Instant>,
 }
 
-impl Driver<'_> {
+impl MoveDriver<'_> {
     async fn run(&mut self) {
         let (mut pause, mut waits_since) = (FIRST_PAUSE, None);
         while let Some(moving) = self.steps.in_catalog()
@@ -85,7 +85,6 @@ impl Driver<'_> {
                 steps.in_source(PartitionMoveStep::Drop).await
             }
             Some(MovePhase::Frozen) if !steps.has_target()? => {
-                mark!("partition-reopened");
                 steps.in_source(PartitionMoveStep::Reopen).await
             }
             Some(MovePhase::Frozen) => self.hand_over(moving).await,

@@ -1,5 +1,5 @@
-//! Carries out the catalog's moves of partitions (S39). The leader of a move's source drives it, and
-//! keeps nothing that its successor needs. Never chooses a move: `balance` does.
+//! Carries out the catalog's moves of partitions (S39). The leader of a move's source drives it,
+//! and keeps nothing that its successor needs. Never chooses a move: `balance` does.
 //!
 //! | file | owns |
 //! |---|---|

@@ -69,7 +69,9 @@ impl ShareLeaders {
     /// Forgets ended leaderships, and unused leaders of share partitions that do not exist.
     pub(super) fn evict(&self) {
         self.by_key.lock().retain(|_, leader| {
-            leader.is_current() && (Arc::strong_count(leader) > 1 || leader.start().is_some())
+            // The bug strikes while a call uses the leader, and so keeps it here.
+            let is_used = Arc::strong_count(leader) > 1 || mutants::planted!("locks-outlast-move");
+            leader.is_current() && (is_used || leader.start().is_some())
         });
     }
 

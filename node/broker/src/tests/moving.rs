@@ -19,8 +19,8 @@ use waymark_proto::ids::{NodeId, ShardId};
 use super::fixture::{BrokerFixture, TOPIC, at, batch, change, from, limits, sized, to};
 use super::queues::holds_unless;
 use crate::admin::{
-    BackupAdmin, ErasureAdmin, ErasureScope, InitRequest, KeyErasure, TransactionAdmin,
-    TransactionalProducer,
+    AtomicRequest, BackupAdmin, ErasureAdmin, ErasureScope, InitRequest, KeyErasure,
+    TransactionAdmin, TransactionalProducer,
 };
 use crate::logs::{Append, PreparedWrite};
 
@@ -72,11 +72,15 @@ impl BrokerFixture {
         }
     }
 
-    async fn transactional(&self, id: &str) -> TransactionalProducer {
+    async fn initialized(&self, id: &str) -> TransactionalProducer {
         let (timeout_ms, client) = (Some(60_000), Actor::default());
         let request = InitRequest { id: id.to_owned(), known: None, timeout_ms, client };
         let identity = self.broker.init_transactions(request, change().deadline).await.unwrap();
-        let producer = TransactionalProducer { id: id.into(), identity };
+        TransactionalProducer { id: id.into(), identity }
+    }
+
+    async fn transactional(&self, id: &str) -> TransactionalProducer {
+        let producer = self.initialized(id).await;
         self.broker.add_to_transaction(&producer, &[at(0)], None, change().deadline).await.unwrap();
         producer
     }
@@ -192,6 +196,33 @@ async fn a_transaction_that_has_added_a_partition_before_its_move_ends_in_the_ne
         })
         .await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_atomic_write_that_a_move_keeps_out_follows_its_partition() {
+    holds_unless("move-aborts-atomic-write", async || {
+        let node = two_shards(&[]).await;
+        node.write_in(node.prepare(&node.transactional("open").await).await).await.unwrap();
+        node.move_to(OTHER).await;
+        let request = AtomicRequest {
+            producer: node.initialized("atomic").await,
+            batches: vec![(at(0), batch(2, None)), (at(0), batch(1, None))],
+            offsets: None,
+            fingerprint: None,
+        };
+        let end_open_one = async {
+            sleep(SECOND).await;
+            node.broker.abort_transaction("open", None, change().deadline).await.unwrap();
+        };
+        let write = node.broker.write_atomically(request, Instant::now() + 20 * SECOND);
+        let (outcome, ()) = tokio::join!(write, end_open_one);
+        sleep(2 * SECOND).await;
+        let target = node.consensus.shard(OTHER).unwrap();
+        assert_eq!((node.home(), target.read(|state| state.all_open_writes().count())), (OTHER, 0));
+        let receipts = outcome.unwrap().receipts;
+        receipts.is_ok_and(|all| all.iter().map(|receipt| receipt.base_offset).eq([2, 4]))
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -77,8 +77,8 @@ fn next_steps(core: &BrokerCore, carried: &BTreeSet<TopicId>) -> Vec<PendingStep
     steps.unwrap_or_default()
 }
 
-/// Completes one step, however long that takes. If a partition is moving, the step stays unfinished,
-/// and is taken again with the newest catalog.
+/// Completes one step, however long that takes. If a partition is moving, the step stays
+/// unfinished, and is taken again with the newest catalog.
 async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
     let began = Instant::now();
     core.warn_of_message_limit(step.topic);

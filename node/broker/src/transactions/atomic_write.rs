@@ -2,36 +2,32 @@
 //! only if every part has succeeded. Each write has an epoch of its own, so a retry is known by it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use tokio::time::Instant;
-use waymark_node_consensus::{ProposeError, Shard};
-use waymark_node_state::command::{Produce, ProduceItem};
+use waymark_node_consensus::Shard;
+use waymark_node_state::SequenceRule;
+use waymark_node_state::command::ProduceItem;
 use waymark_node_state::transactions::{
     AtomicWrite, CoordinatorStep, Decision, Scope, ScopeAddition, TransactionRefusal,
-    TransactionReply, TransactionalWrite,
+    TransactionReply,
 };
-use waymark_node_state::{Command, Receipt, Refusal, Reply, SequenceRule};
 use waymark_proto::batch::header::field;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{ShardId, TopicPartition};
 
+use super::atomic_parts::{AtomicParts, ShardBatches};
 use super::coordinator::{known, when_free};
-use super::writes::write_of;
 use crate::BrokerCore;
 use crate::admin::{AtomicOutcome, AtomicRequest};
 use crate::batch_rules::BatchRules;
 use crate::batch_validation::{check, in_transaction, stamp_time};
 use crate::disk_full::storage_full;
-use crate::refusal::{failure, not_open, refused, too_large, unexpected, unproposed};
+use crate::refusal::{failure, not_open, refused, too_large};
 
 /// The longest time for which an atomic write stays undecided.
 pub(super) const LONGEST: Duration = Duration::from_secs(30);
-
-/// The checked batches of each shard, with their positions in the request.
-type ShardBatches = BTreeMap<ShardId, Vec<(usize, ProduceItem)>>;
 
 fn checksum(AtomicRequest { batches, offsets, fingerprint, .. }: &AtomicRequest) -> u32 {
     if let Some(fingerprint) = fingerprint {
@@ -152,8 +148,9 @@ impl BrokerCore {
         let open: TransactionReply = self.take_step(shard, &producer.id, step, deadline).await?;
         // The rest of the time is for the decision, so that the caller learns why a part has
         // failed.
-        let write_for = |to| write_of(producer, open, applied.get(&to).copied().unwrap_or(0));
-        let receipts = self.write_parts(request, batches, write_for, deadline - left / 4).await;
+        let parts =
+            AtomicParts { coordinator: shard, request, open, deadline: deadline - left / 4 };
+        let receipts = self.write_parts(&parts, batches, applied).await;
         let (open_number, commits) = (Some(open.number), receipts.is_ok());
         let end = CoordinatorStep::End {
             producer: producer.identity,
@@ -167,19 +164,6 @@ impl BrokerCore {
             // The transaction is open or decided, so this attempt has changed something.
             Err(cause) => Err(failure(FailureCode::OutcomeUnknown, cause.message.clone())),
         }
-    }
-
-    /// Returns an index that a shard has applied. A follower's is lower, which is safe.
-    async fn applied_index(
-        &self,
-        shard: ShardId,
-        deadline: Instant,
-    ) -> Result<(ShardId, u64), Failure> {
-        let index = match self.voting_replica(shard).and_then(|it| it.applied_index()) {
-            Some(index) => Ok(index),
-            None => self.consensus.read_index_anywhere(shard, deadline).await,
-        };
-        Ok((shard, index.map_err(|error| unproposed(&error))?))
     }
 
     /// Checks the batches as their leaders would, and gives them their producer and sequences.
@@ -222,79 +206,5 @@ impl BrokerCore {
             by_shard.entry(shard).or_default().push((position, item));
         }
         Ok(by_shard)
-    }
-
-    /// Writes all parts at once, and returns the receipts or the first failure. A part that is
-    /// still on its way then comes before the marker, or is refused.
-    async fn write_parts(
-        &self,
-        request: &AtomicRequest,
-        batches: ShardBatches,
-        write_for: impl Fn(ShardId) -> TransactionalWrite,
-        deadline: Instant,
-    ) -> Result<Vec<Receipt>, Failure> {
-        let offsets = async {
-            let Some(commit) = &request.offsets else { return Ok(()) };
-            let shard = self.group_shard(&commit.group)?;
-            let entry = self.pending_entry(write_for(shard), commit.clone());
-            let Reply::Committed(verdicts) = self.write_part(shard, entry, deadline).await? else {
-                return Err(unexpected());
-            };
-            let mut refusals = verdicts.into_iter().filter_map(Result::err);
-            refusals.find(|it| *it != Refusal::NotAttempted).map_or(Ok(()), |it| Err(refused(&it)))
-        };
-        let records = batches
-            .into_iter()
-            .map(|(to, items)| self.append_part(to, items, write_for(to), deadline));
-        let (receipts, ()) = futures::try_join!(try_join_all(records), offsets)?;
-        let in_order: BTreeMap<usize, Receipt> = receipts.into_iter().flatten().collect();
-        Ok(in_order.into_values().collect())
-    }
-
-    async fn append_part(
-        &self,
-        shard: ShardId,
-        items: Vec<(usize, ProduceItem)>,
-        write: TransactionalWrite,
-        deadline: Instant,
-    ) -> Result<Vec<(usize, Receipt)>, Failure> {
-        let sent: Vec<_> = items.iter().map(|(n, it)| (*n, it.at.topic, it.batch.len())).collect();
-        let write = Arc::new(write);
-        let tied = |(_, item)| ProduceItem { transaction: Some(Arc::clone(&write)), ..item };
-        let (append_time_ms, items) =
-            (self.env.clock.now_ms(), items.into_iter().map(tied).collect());
-        let (entry, began) = (Command::Produce(Produce { append_time_ms, items }), Instant::now());
-        let Reply::Produced(verdicts) = self.write_part(shard, entry, deadline).await? else {
-            return Err(unexpected());
-        };
-        let each = sent.into_iter().zip(verdicts).map(|((position, topic, bytes), verdict)| {
-            let receipt = verdict.map_err(|refusal| match refusal {
-                Refusal::NoPartition(_) => not_open(),
-                refusal => refused(&refusal),
-            })?;
-            self.count_appended(topic, bytes, &receipt, began.elapsed());
-            Ok((position, receipt))
-        });
-        each.collect()
-    }
-
-    async fn write_part(
-        &self,
-        shard: ShardId,
-        entry: Command,
-        deadline: Instant,
-    ) -> Result<Reply, Failure> {
-        match Box::pin(self.consensus.propose_anywhere(shard, entry, deadline)).await {
-            Ok(done) => match done.reply {
-                Reply::Refused(refusal) => Err(refused(&refusal)),
-                reply => Ok(reply),
-            },
-            // Whether it was written no longer matters: the transaction is aborted.
-            Err(ProposeError::OutcomeUnknown(why)) => Err(failure(
-                FailureCode::CoordinatorLoading,
-                format!("shard {shard} has not answered: {why}"),
-            )),
-            Err(error) => Err(unproposed(&error)),
-        }
     }
 }

@@ -14,6 +14,7 @@
 //! | `overdue` | what health says of transactions that outlive their timeout |
 
 mod ages;
+mod atomic_parts;
 mod atomic_write;
 mod background;
 mod calls;

@@ -14,6 +14,8 @@ pub(super) fn all() -> Vec<Situation> {
     let reassigned = json!({ "Topics": [{ "Name": "$topic", "PartitionIndexes": [0] }] });
     let cancelled = json!([{ "PartitionIndex": 0, "Replicas": null }]);
     let cancelled = json!({ "Topics": [{ "Name": "$topic", "Partitions": cancelled }] });
+    let replica = json!([{ "Name": "$topic", "Partitions": [0] }]);
+    let elsewhere = json!({ "Dirs": [{ "Path": "/missing", "Topics": replica }] });
     let election = json!({ "TopicPartitions": partition, "TimeoutMs": AMPLE });
     let quorum = json!({ "TopicName": "__cluster_metadata", "Partitions": [{}] });
     let mut all = vec![
@@ -23,6 +25,7 @@ pub(super) fn all() -> Vec<Situation> {
         every_field("SaslAuthenticate", "no security", json!({ "AuthBytes": "token" })),
         every_field("DescribeCluster", "brokers", json!({})).with("EndpointType", json!([2])),
         every_field("DescribeLogDirs", "records", json!({ "Topics": partition })).given(records()),
+        every_field("AlterReplicaLogDirs", "an unknown directory", elsewhere).given(topic(1)),
         every_field("ListPartitionReassignments", "a topic", reassigned).given(topic(1)),
         every_field("AlterPartitionReassignments", "no move", cancelled)
             .given(topic(1))

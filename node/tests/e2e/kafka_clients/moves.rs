@@ -1,9 +1,13 @@
 //! Tests what Kafka's clients see while replicas move to a fourth node, or a partition moves.
 
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics;
-use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, FetchRequest, ListPartitionReassignmentsRequest};
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, FetchRequest, ListPartitionReassignmentsRequest,
+};
 use tempfile::TempDir;
 use waymark_client::ProducerRecord;
 
@@ -98,18 +102,24 @@ async fn a_reassigned_partition_shows_its_list_in_order_with_a_higher_epoch() {
     let (ledger, producer) = Ledger::with_producer(&client).await;
     ledger.send(&producer, 0..100).await;
     let address = cluster.kafka_address(1);
-    let described = async || metadata(&address, TOPIC).await.unwrap().topics.remove(0).partitions.remove(0);
+    let described =
+        async || metadata(&address, TOPIC).await.unwrap().topics.remove(0).partitions.remove(0);
     let before = described().await;
     let wanted = Vec::from_iter(before.replica_nodes.iter().rev().take(2).copied());
     let partition = ReassignablePartition::default().with_replicas(Some(wanted.clone()));
-    let topic = ReassignableTopic::default().with_name(topic_name(TOPIC)).with_partitions(vec![partition]);
+    let topic =
+        ReassignableTopic::default().with_name(topic_name(TOPIC)).with_partitions(vec![partition]);
     let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
     let answer = call(&address, 1, &request).await.unwrap();
     assert_eq!(answer.responses[0].partitions[0].error_code, 0, "{answer:?}");
 
     let after = eventually("the first node of the list leads", async || {
         let after = described().await;
-        if after.replica_nodes == wanted && after.leader_id == wanted[0] { Ok(after) } else { Err(after) }
+        if after.replica_nodes == wanted && after.leader_id == wanted[0] {
+            Ok(after)
+        } else {
+            Err(after)
+        }
     })
     .await;
     assert!(after.leader_epoch > before.leader_epoch, "{after:?}");

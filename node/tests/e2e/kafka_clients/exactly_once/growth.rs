@@ -61,7 +61,9 @@ pub(crate) async fn copies_while_the_cluster_grows(programs: Vec<(ClientProgram,
     cluster.run(&format!(
         "topic create {TOPIC} -p 48 -c remote.storage.enable=true -c segment.ms=20000"
     ));
-    cluster.run("group alter workers --set share.auto.offset.reset=earliest");
+    for setting in ["auto.offset.reset=earliest", "isolation.level=read_committed"] {
+        cluster.run(&format!("group alter workers --set share.{setting}"));
+    }
     let (mut run, ends) = (CopyRun::new(cluster, programs, 24).await, AtomicBool::new(false));
     let operator = async {
         for _ in 0..20 {
@@ -80,7 +82,8 @@ pub(crate) async fn copies_while_the_cluster_grows(programs: Vec<(ClientProgram,
     let (jobs, ()) = tokio::join!(work(client.clone(), &ends), operator);
 
     let inputs = run.values(TOPIC);
-    assert!(inputs.values().all(|times| *times == 1) && jobs == inputs.len(), "{jobs} jobs");
+    assert!(inputs.values().all(|times| *times == 1), "{inputs:?}");
+    assert_eq!(jobs, inputs.len(), "each input is one job");
     assert_eq!(inputs.len(), run.next_input as usize, "an input has failed");
     assert!(run.copies.iter().all(|copy| copy.restarts == 0), "a program has failed");
     let led = led_partitions(&client).await;
