@@ -195,7 +195,7 @@ fn help_of_every_command_ends_with_the_exit_codes() {
     }
     let mut leaves = 0;
     walk(&mut CommandLine::command(), "", &mut leaves);
-    assert_eq!(leaves, 62);
+    assert_eq!(leaves, 66);
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn the_list_of_commands_stays_as_it_is() {
     assert_eq!(
         names,
         [
-            "topic create|list|describe|alter|defaults|delete|delete-records|erase",
+            "topic create|list|describe|alter|defaults|delete|delete-records|erase|spread|replication|move|cancel",
             "produce ",
             "consume ",
             "offsets list|show|commit",

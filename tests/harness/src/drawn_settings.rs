@@ -145,6 +145,7 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("cluster.id", "the scenario `grow` shows that a seed finds its cluster without it"),
     ("cluster.leader_racks", "the scenario `leader-racks` sets it"),
     ("cluster.partitions", "every topic of a run says how many partitions it wants"),
+    ("cluster.move_pause", "a test of the broker lets it pass"),
     ("cluster.replace_after", "the scenario `shrink` sets it"),
     ("cluster.seeds", "spare hosts have it, and all nodes of the scenarios `grow` and `rack-lost`"),
     ("listen.client", "addresses name the hosts of the simulated network"),
