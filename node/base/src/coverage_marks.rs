@@ -55,6 +55,7 @@ pub const STATES_OF_ELASTICITY: &[&str] = &[
     "move-abandoned",
     "joint-finished",
     "replica-deleted",
+    "partition-moved",
 ];
 
 /// States that only transactions reach.

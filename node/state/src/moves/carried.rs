@@ -1,4 +1,4 @@
-//! Turns an open partition into the rows that a move carries, and those rows into an open partition.
+//! Turns an open partition into the rows that a move carries, and those rows back into one.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
-//! Moves of partitions between shards (S39). A partition is copied through its target's log, and one
-//! entry of its source gives it away. Never chooses a move or a step: the catalog has the moves,
-//! and the source's leader takes the steps.
+//! Moves of partitions between shards (S39). A partition is copied through its target's log, and
+//! one entry of its source gives it away. Never chooses a move or a step: the catalog has the
+//! moves, and the source's leader takes the steps.
 //!
 //! | file | owns |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! The steps in the shard that a partition leaves. Its log decides the move: of `Stay` and `Freeze`,
-//! the first one wins.
+//! The steps in the shard that a partition leaves. Its log decides the move: of `Stay` and
+//! `Freeze`, the first one wins.
 
 use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;

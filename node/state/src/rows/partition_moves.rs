@@ -1,5 +1,5 @@
-//! The rows of the catalog's moves, on shard 0: tag 50, topic and partition, for the running and the
-//! queued move; tag 51 for the placed shards and the throttle.
+//! The rows of the catalog's moves, on shard 0: tag 50, topic and partition, for the running and
+//! the queued move; tag 51 for the placed shards and the throttle.
 
 use waymark_proto::ids::ShardId;
 use waymark_proto::stored::{CatalogMovesRow, PlacementRow, StoredPartitionMove, StoredQueuedMove};

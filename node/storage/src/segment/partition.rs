@@ -31,7 +31,8 @@ pub(super) struct Segment {
     pub(super) base: i64,
     pub(super) generation: u64,
     pub(super) next: i64,
-    /// The index of the swap or the move that put it into the log; 0 if every cut still to come is later.
+    /// The index of the swap or the move that put it into the log; 0 if every cut still to come is
+    /// later.
     pub(super) swapped_in: u64,
     /// Total bytes, including pending frames.
     pub(super) bytes: u64,
