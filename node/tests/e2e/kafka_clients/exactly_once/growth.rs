@@ -15,7 +15,7 @@ use crate::scaling::partitions::led_partitions;
 
 const NODES: usize = 12;
 /// Twelve nodes and the programs share one machine.
-const GROWTH_TIME: Duration = Duration::from_mins(15);
+const GROWTH_TIME: Duration = Duration::from_secs(900);
 
 /// Accepts jobs until the end. Returns how many it has seen, and fails if a confirmed one returns.
 async fn work(client: Client, ends: &AtomicBool) -> usize {
