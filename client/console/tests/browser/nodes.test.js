@@ -48,6 +48,17 @@ test('a removal is previewed, shows its progress in any console, and can be take
   await eventually(async () => assert.equal((await nodeRow(tab, 4))[1], 'Active'));
 });
 
+test('a moving partition shows with its nodes until its move is cancelled', async () => {
+  await cluster.run('topic move orders/0 --to-nodes 2,1');
+  const tab = await open(`${cluster.url()}#/nodes`);
+  const table = tab.getByRole('table', { name: 'Moving partitions' });
+  await sees(table, 'orders/0');
+  await sees(table, 'to nodes 2, 1');
+  await checkAccessibility(tab);
+  await cluster.run('topic cancel orders');
+  await table.waitFor({ state: 'detached' });
+});
+
 test('a killed node shows as offline and its values as unknown, and a silent console as stale', async () => {
   const tab = await open(`${cluster.url()}#/nodes`);
   cluster.kill(4);
