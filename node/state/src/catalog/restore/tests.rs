@@ -189,6 +189,9 @@ proptest! {
         let (mut states, id) = (cluster(), ShardId(1));
         let mut shard = ShardState::new(id);
         entries.into_iter().for_each(|(at, command)| drop(shard.apply(at, command)));
+        // A backup takes its checkpoints again if a partition has left.
+        let catalog = states[&ShardId::CATALOG].catalog().unwrap();
+        prop_assume!(shard.misplaced_partitions(catalog).next().is_none());
         states.insert(id, shard);
         restore(&mut states, 2);
         for (id, mut state) in states {
