@@ -58,11 +58,12 @@ impl ShardState {
         let first_offset = open.and_then(|open| open.partitions.get(&item.at)).copied();
         let partition = self.partitions.by_id.get_mut(&item.at);
         let partition = partition.ok_or_else(|| self.partitions.moves.missing(item.at))?;
-        if let Some(receipt) = partition.earlier_in_transaction(sequence, write, first_offset)? {
-            return Ok(receipt);
-        }
+        // Before the sequence, or the batches behind a refused one would get an error for its gap.
         if first_offset.is_none() {
             self.partitions.moves.check_may_open(item.at)?;
+        }
+        if let Some(receipt) = partition.earlier_in_transaction(sequence, write, first_offset)? {
+            return Ok(receipt);
         }
         let committed_end = partition.transactions.as_ref().map(|it| it.committed_end);
         let was_active = partition.has_active_producer(producer.id);

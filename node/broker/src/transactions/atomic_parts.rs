@@ -1,13 +1,12 @@
 //! Writes the records and the offsets of an open atomic write to their shards, and follows a
 //! partition that moves. Never decides the write.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::try_join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use waymark_node_base::mutants;
 use waymark_node_consensus::{ProposeError, Shard};
 use waymark_node_state::command::{Produce, ProduceItem};
@@ -20,9 +19,6 @@ use super::writes::write_of;
 use crate::BrokerCore;
 use crate::admin::AtomicRequest;
 use crate::refusal::{failure, not_open, refused, unexpected, unproposed};
-
-/// A batch for a moving partition is sent again after so long.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Checked batches, with their positions in the request.
 type NumberedBatches = Vec<(usize, ProduceItem)>;
@@ -98,12 +94,11 @@ impl BrokerCore {
             if left.is_empty() {
                 return Ok(receipts.into_values().collect());
             }
-            if Instant::now() + RETRY_PAUSE >= parts.deadline
-                || mutants::planted!("move-aborts-atomic-write")
+            if mutants::planted!("move-aborts-atomic-write")
+                || !Box::pin(self.pause_for_move(parts.deadline)).await
             {
                 return Err(not_open());
             }
-            sleep(RETRY_PAUSE).await;
             // All at once, or a later batch of a partition might go to another shard.
             let homes = self.catalog(|catalog| {
                 Vec::from_iter(left.iter().map(|(_, item)| catalog.shard_of(item.at)))
@@ -151,16 +146,11 @@ impl BrokerCore {
         if verdicts.len() != batches.len() {
             return Err(unexpected());
         }
-        let (mut receipts, mut moving) = (Vec::with_capacity(batches.len()), BTreeSet::new());
+        let mut receipts = Vec::with_capacity(batches.len());
         for ((position, item), verdict) in batches.iter().zip(verdicts) {
             let receipt = match verdict {
                 Ok(receipt) => receipt,
-                Err(Refusal::Moving(_)) => {
-                    moving.insert(item.at);
-                    continue;
-                }
-                // The batch before it has left a gap in its sequence.
-                Err(_) if moving.contains(&item.at) => continue,
+                Err(Refusal::Moving(_)) => continue,
                 Err(Refusal::NoPartition(_)) => return Err(not_open()),
                 Err(refusal) => return Err(refused(&refusal)),
             };

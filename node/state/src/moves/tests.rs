@@ -224,7 +224,9 @@ fn a_held_partition_lets_its_open_transaction_go_on_and_is_not_frozen_under_it()
         source.produce(8, 0, true).unwrap();
         assert!(source.step(1, Leave) && source.step(1, Hold));
         assert!(source.produce(8, 1, true).is_ok() && source.produce(7, 3, false).is_ok());
-        assert_eq!(source.produce(9, 0, true), Err(Refusal::Moving(at())));
+        for sequence in [0, 1] {
+            assert_eq!(source.produce(9, sequence, true), Err(Refusal::Moving(at())));
+        }
         assert_eq!(source.state.move_record(at()).unwrap().phase, MovePhase::Blocking);
         assert!(source.step(1, Release) && source.produce(9, 0, true).is_ok());
         !source.step(1, Freeze)
