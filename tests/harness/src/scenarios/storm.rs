@@ -48,7 +48,8 @@ pub(super) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
     let mut group_run = if plan.has_group() { Some(GroupRun::begin(sim)?) } else { None };
     let mut workloads = storm_workloads::begin_all(plan, sim)?;
     let mut faults = FaultInjector::new(plan, sim);
-    let mover = plan.scenario().moves_partitions.then(|| sim.start_moving_partitions());
+    let moves_partitions = plan.scenario().moves_partitions;
+    let mover = moves_partitions.then(|| sim.start_moving_partitions()).transpose()?;
     let end = sim.hosts.elapsed() + Duration::from_secs(plan.seconds);
     if let Some(group_run) = &mut group_run {
         group_run.expect_outages(sim);

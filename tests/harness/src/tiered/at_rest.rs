@@ -92,9 +92,13 @@ pub(crate) fn check(sim: &mut SimRun) -> Result<(), Broken> {
     let settings = nodes(sim).find_map(|node| Some(node.bundles()?.settings().clone()));
     let Some(settings) = settings else { return Ok(()) };
     sim.wait_until_none(backlog)?;
-    sim.wait_until_none(|sim| {
+    // Records that a wrong clock has dated ahead are offloaded late, so each segment has its time.
+    let kept = |sim: &SimRun| {
         nodes(sim).flat_map(|node| node.shards()).find_map(|shard| offloaded_segment(&shard))
-    })?;
+    };
+    while let Some(first) = kept(sim) {
+        sim.wait_until_none(|sim| kept(sim).filter(|still| *still == first))?;
+    }
     if settings.sweep_interval < TIDY_WITHIN {
         sim.wait_until_swept()?;
     }

@@ -17,7 +17,11 @@ use crate::sim_run::SimRun;
 use crate::workload::{Pace, SETTLE};
 
 /// The operator of a storm asks for a change this often.
-const CHANGE_INTERVAL: Duration = Duration::from_millis(150);
+const CHANGE_INTERVAL: Duration = Duration::from_millis(100);
+/// It gives a change up after so long, as when the node that it asked is cut off.
+const CHANGE_PATIENCE: Duration = Duration::from_millis(500);
+/// It begins so long before the faults, which may leave the catalog without a quorum throughout.
+const HEAD_START_MS: std::ops::Range<u64> = 1_000..2_000;
 
 pub(crate) const IN_A_STORM: Scenario = Scenario {
     name: "moving-partitions",
@@ -162,11 +166,11 @@ fn drawn_change(topic: &TopicEntry, nodes: u32, luck: u64) -> ClusterChange {
 
 impl SimRun {
     /// Starts an operator who moves partitions of all topics, and minds no refusal.
-    pub(in crate::scenarios) fn start_moving_partitions(&mut self) -> AbortHandle {
+    pub(in crate::scenarios) fn start_moving_partitions(&mut self) -> Result<AbortHandle, Broken> {
         let (mut client, cluster) = (self.new_client(), self.cluster.clone());
         let (nodes, mut luck) =
             (self.hosts.nodes().max().unwrap_or(1), self.hosts.draw(1, 1 << 40));
-        self.start_probe(async move {
+        let operator = self.start_probe(async move {
             loop {
                 tokio::time::sleep(CHANGE_INTERVAL).await;
                 luck = luck.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -174,10 +178,13 @@ impl SimRun {
                 let number = usize::from(high.to_le_bytes()[0]) % catalog.topics().count().max(1);
                 let change = catalog.topics().nth(number).map(|own| drawn_change(own, nodes, high));
                 if let Some(change) = change {
-                    let _refused_or_not = client.grpc().change_cluster(&change).await;
+                    let asking = client.grpc().change_cluster(&change);
+                    let _refused_or_not = tokio::time::timeout(CHANGE_PATIENCE, asking).await;
                 }
             }
-        })
+        });
+        self.pause(HEAD_START_MS)?;
+        Ok(operator)
     }
 
     fn wait_until_no_partition_moves(&mut self) -> Result<(), Broken> {
