@@ -27,12 +27,18 @@ fn invalid(why: String) -> Failure {
     failure(FailureCode::InvalidArgument, why)
 }
 
+fn no_partition(at: TopicPartition) -> Failure {
+    failure(FailureCode::PartitionNotFound, format!("the topic has no partition {}", at.partition))
+}
+
 /// The entries of an operator's change, which are tried on a copy of the catalog first.
 pub(super) struct MoveDraft<'a> {
     broker: &'a Broker,
     catalog: Catalog,
     seen: Observations,
     entries: Vec<CatalogCommand>,
+    /// Whether an entry has brought the change into the history, which lists it once.
+    is_recorded: bool,
     /// The bytes that each node would get.
     incoming: BTreeMap<NodeId, u64>,
     sizes: BTreeMap<TopicPartition, PartitionStatus>,
@@ -40,8 +46,8 @@ pub(super) struct MoveDraft<'a> {
 
 impl<'a> MoveDraft<'a> {
     pub(super) fn new(broker: &'a Broker, (catalog, seen): (Catalog, Observations)) -> Self {
-        let (entries, incoming, sizes) = Default::default();
-        Self { broker, catalog, seen, entries, incoming, sizes }
+        let (entries, is_recorded, incoming, sizes) = Default::default();
+        Self { broker, catalog, seen, entries, is_recorded, incoming, sizes }
     }
 
     /// Looks a topic up, and asks for the sizes of its partitions.
@@ -57,10 +63,7 @@ impl<'a> MoveDraft<'a> {
     pub(super) fn add(&mut self, change: PartitionMoveChange) -> Result<(), Failure> {
         let before = self.catalog.metadata_version();
         self.catalog.change_partition_moves(change.clone()).map_err(|refusal| match refusal {
-            Refusal::NoPartition(at) => failure(
-                FailureCode::PartitionNotFound,
-                format!("the topic has no partition {}", at.partition),
-            ),
+            Refusal::NoPartition(at) => no_partition(at),
             refusal => refused(&refusal),
         })?;
         if self.catalog.metadata_version() != before {
@@ -79,15 +82,29 @@ impl<'a> MoveDraft<'a> {
             TopicMoves::Place { partition, nodes } => {
                 let present = self.catalog.shard_of(at(partition));
                 let is_known = |node: &NodeId| self.catalog.node_phase(*node).is_some();
-                if present.is_some_and(|shard| self.catalog.replica_list(shard) != nodes)
-                    && nodes.iter().all(is_known)
-                {
+                let is_met = |shard| {
+                    self.catalog.is_placed(shard) && self.catalog.replica_list(shard) == nodes
+                };
+                if present.is_some_and(|shard| !is_met(shard)) && nodes.iter().all(is_known) {
                     self.check_homes(at(partition), &nodes)?;
                 }
                 self.add(PartitionMoveChange::Place { at: at(partition), nodes })
             }
             TopicMoves::Cancel(partition) => self.cancel(topic, partition),
         }
+    }
+
+    /// For Kafka's tools, the list that a partition has takes its move back, and places nothing.
+    fn add_reassignment(&mut self, topic: TopicId, wish: TopicMoves) -> Result<(), Failure> {
+        if let TopicMoves::Place { partition, nodes } = &wish
+            && let Some(present) = self.topic(topic)?.shard_of(PartitionId(*partition))
+            && self.catalog.replica_list(present) == *nodes
+        {
+            let (reason, targets) =
+                (PartitionMoveReason::Reassignment, vec![(*partition, present)]);
+            return self.add(PartitionMoveChange::Queue { topic, reason, targets });
+        }
+        self.add_wish(topic, wish)
     }
 
     fn check_homes(&mut self, at: TopicPartition, nodes: &[NodeId]) -> Result<(), Failure> {
@@ -104,6 +121,11 @@ impl<'a> MoveDraft<'a> {
 
     /// The balance would begin a cancelled move of its own again, so it pauses.
     pub(super) fn cancel(&mut self, topic: TopicId, partition: Option<i32>) -> Result<(), Failure> {
+        let named =
+            partition.map(|number| TopicPartition { topic, partition: PartitionId(number) });
+        if let Some(missing) = named.filter(|at| self.catalog.shard_of(*at).is_none()) {
+            return Err(no_partition(missing));
+        }
         let is_automatic = self.catalog.partition_moves().any(|own| {
             (own.at.topic, own.reason) == (topic, PartitionMoveReason::Balance)
                 && partition.is_none_or(|number| number == own.at.partition.0)
@@ -208,7 +230,8 @@ impl<'a> MoveDraft<'a> {
     pub(super) async fn propose(&mut self, deadline: Instant) -> Result<bool, Failure> {
         for entry in std::mem::take(&mut self.entries) {
             let is_pool = matches!(entry, CatalogCommand::CreatePool { .. });
-            let command = if is_pool { entry } else { self.broker.audited(entry) };
+            let command =
+                if is_pool || self.is_recorded { entry } else { self.broker.audited(entry) };
             self.broker
                 .core
                 .change_catalog(command, FailureCode::InvalidArgument, deadline)
@@ -216,6 +239,7 @@ impl<'a> MoveDraft<'a> {
             if is_pool {
                 return Ok(false);
             }
+            self.is_recorded = true;
         }
         Ok(true)
     }
@@ -267,7 +291,7 @@ pub(super) async fn reassign(
     let topic = draft.open(name, deadline).await?;
     let mut outcomes = Vec::with_capacity(wishes.len());
     for wish in wishes {
-        outcomes.push(match draft.add_wish(topic, wish) {
+        outcomes.push(match draft.add_reassignment(topic, wish) {
             Ok(()) => draft.propose(deadline).await.map(drop),
             refusal => refusal,
         });

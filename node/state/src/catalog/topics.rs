@@ -141,16 +141,19 @@ impl Catalog {
             return Ok(reply(topic));
         }
         self.check_growth(id, count)?;
-        let moved = self.topics.get(&id).filter(|topic| !topic.past_shards.is_empty());
-        let placed = match (self.pools.get_mut(&replication), moved) {
-            (Some(pool), _) => pool.next_shards(more),
+        let alike = self.usual_shards(id);
+        let factor = alike.first().and_then(|shard| self.shards.get(shard));
+        let factor = factor.map_or(replication, |entry| entry.replication);
+        let placed = match self.pools.get_mut(&factor) {
+            Some(pool) => pool.next_shards(more),
+            None if alike.is_empty() => return Err(Refusal::NoPool(factor)),
             // An operator has given it a factor that no pool has.
-            (None, Some(topic)) => {
-                topic.partition_shards.iter().copied().cycle().take(more).collect()
-            }
-            (None, None) => return Err(Refusal::NoPool(replication)),
+            None => alike.iter().copied().cycle().take(more).collect(),
         };
         self.live_topic(id)?.partition_shards.extend(placed);
+        if !alike.is_empty() {
+            self.follow_shards(id);
+        }
         Ok(self.changed(id))
     }
 

@@ -15,14 +15,18 @@ const MOST_PLACED_REPLICAS: usize = 64;
 
 impl Catalog {
     pub(super) fn place(&mut self, at: TopicPartition, nodes: &[NodeId]) -> Result<bool, Refusal> {
-        if nodes.is_empty() || BTreeSet::from_iter(nodes).len() != nodes.len() {
-            return refuse("a list of replicas names at least one node, and none twice".to_owned());
+        if nodes.is_empty() {
+            return refuse("a list of replicas names at least one node".to_owned());
+        }
+        let mut named = BTreeSet::new();
+        if let Some(node) = nodes.iter().find(|node| !named.insert(**node)) {
+            return refuse(format!("the list of replicas names node {node} twice"));
         }
         let factor = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
         let from = self.check_move(at, factor)?;
         let has_list = |shard: &ShardId| self.replica_list(*shard) == nodes;
         let mut placed = self.partition_moves.placed.iter().copied();
-        let to = if has_list(&from) {
+        let to = if has_list(&from) && self.is_placed(from) {
             from
         } else {
             nodes.iter().try_for_each(|node| self.check_active(*node))?;

@@ -1,6 +1,6 @@
 //! Queues and cancels the moves that operators ask for.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_proto::ids::{PartitionId, ShardId, TopicId, TopicPartition};
 
@@ -86,6 +86,25 @@ impl Catalog {
         let queued = self.partition_moves.queued.range(topic_range(topic.id));
         let targets = running.map(|(_, own)| own.to).chain(queued.map(|(_, own)| own.to));
         topic.partition_shards.iter().copied().chain(targets).collect()
+    }
+
+    /// Returns the future shard of each partition that is going to have the topic's most frequent
+    /// factor, or the higher of two. Returns none for a topic of one factor that no move concerns.
+    pub(in crate::catalog) fn usual_shards(&self, id: TopicId) -> Vec<ShardId> {
+        let Some(topic) = self.topic(id) else { return Vec::new() };
+        let mut by_factor: BTreeMap<u32, Vec<ShardId>> = BTreeMap::new();
+        for (number, shard) in (0..).zip(&topic.partition_shards) {
+            let pending =
+                self.pending_move(TopicPartition { topic: id, partition: PartitionId(number) });
+            if let Some(entry) = self.shards.get(&pending.map_or(*shard, |target| target.to)) {
+                by_factor.entry(entry.replication).or_default().push(entry.shard);
+            }
+        }
+        let has_moves = !topic.past_shards.is_empty() || !self.moving_partitions(id).is_empty();
+        match has_moves || by_factor.len() > 1 {
+            true => by_factor.into_values().max_by_key(Vec::len).unwrap_or_default(),
+            false => Vec::new(),
+        }
     }
 
     /// Returns the lowest factor that a topic has, or is going to have.

@@ -61,12 +61,42 @@ fn a_placed_partition_has_its_list_and_its_factor_and_its_shard_goes_when_it_lea
     assert_eq!(catalog.shard(first.to), None);
 }
 
+fn factors(catalog: &Catalog) -> Vec<u32> {
+    let shards = catalog.topic(topic(1)).unwrap().partition_shards.iter();
+    shards.map(|shard| catalog.shard(*shard).unwrap().replication).collect()
+}
+
+fn grow(catalog: &mut Catalog, total: i32) {
+    catalog.apply(CatalogCommand::AddPartitions { topic: topic(1), total }).unwrap();
+}
+
 #[test]
-fn an_unchanged_list_changes_nothing_and_a_wrong_one_names_its_cause() {
+fn a_new_partition_does_not_get_the_low_factor_of_one_placed_partition() {
+    let (mut catalog, moving) = moving_to(&[4]);
+    change(&mut catalog, [Cancel { topic: topic(1), partition: None }]);
+    grow(&mut catalog, 2);
+    change(&mut catalog, [Switch(at(), moving.id), End(at(), moving.id)]);
+    grow(&mut catalog, 3);
+    assert_eq!(factors(&catalog), [1, 3, 3]);
+}
+
+#[test]
+fn a_new_partition_gets_the_factor_that_its_topic_is_going_to_have() {
     let mut catalog = with_topic();
+    place(&mut catalog, &[4, 2]).unwrap();
+    grow(&mut catalog, 2);
+    assert_eq!((factors(&catalog), catalog.topic(topic(1)).unwrap().replication), (vec![3, 2], 2));
+}
+
+#[test]
+fn the_present_list_places_a_partition_once_and_a_wrong_one_names_its_cause() {
+    let (mut catalog, moving) = moving_to(&[1, 2, 3]);
+    change(&mut catalog, [Switch(at(), moving.id), End(at(), moving.id)]);
+    assert!(catalog.is_placed(catalog.shard_of(at()).unwrap()));
     let before = catalog.clone();
     place(&mut catalog, &[1, 2, 3]).unwrap();
-    for (nodes, cause) in [(&[][..], "at least one"), (&[2, 2], "none twice"), (&[9], "no node 9")]
+    for (nodes, cause) in
+        [(&[][..], "at least one"), (&[2, 2], "node 2 twice"), (&[9], "no node 9")]
     {
         let refusal = place(&mut catalog, nodes).unwrap_err().to_string();
         assert!(refusal.contains(cause), "{refusal}");
@@ -75,10 +105,11 @@ fn an_unchanged_list_changes_nothing_and_a_wrong_one_names_its_cause() {
 }
 
 #[test]
-fn a_new_list_replaces_a_move_or_follows_one_that_has_switched_anyway() {
+fn the_way_back_replaces_a_move_or_follows_one_that_has_switched_anyway() {
     for has_switched in [false, true] {
         let (mut catalog, first) = moving_to(&[4, 2, 1]);
-        place(&mut catalog, &[1, 2, 3]).unwrap();
+        let (reason, targets) = (PartitionMoveReason::Reassignment, vec![(0, first.from)]);
+        change(&mut catalog, [PartitionMoveChange::Queue { topic: topic(1), reason, targets }]);
         assert!(catalog.partition_move(at()).unwrap().is_cancelled);
         change(&mut catalog, has_switched.then_some(Switch(at(), first.id)));
         change(&mut catalog, [End(at(), first.id)]);
