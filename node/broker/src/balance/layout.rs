@@ -26,9 +26,10 @@ fn count(items: impl Iterator) -> u32 {
 
 /// Says which replicas that must move cannot, and what to do.
 pub(super) fn obstacles(catalog: &Catalog, seen: &Observations, plan: &BalancePlan) -> Vec<String> {
-    let in_use = catalog.shards_in_use();
+    // The controller drops any other stuck shard of a leaving node, even the target of a move.
+    let with_data = catalog.shards_with_data();
     let is_stuck = |shard: &ShardId| {
-        in_use.contains(shard) && catalog.shard(*shard).is_some_and(|it| seen.is_stuck(it))
+        with_data.contains(shard) && catalog.shard(*shard).is_some_and(|it| seen.is_stuck(it))
     };
     let required = plan.moves.iter().filter(|it| !it.reason.is_optional());
     let stuck: Vec<ShardId> = required.map(|it| it.shard).filter(is_stuck).collect();

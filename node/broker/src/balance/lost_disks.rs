@@ -39,7 +39,9 @@ pub(super) async fn declare_lost(
         let others = seen.locations.get(&shard).into_iter().flat_map(|location| &location.lost);
         catalog.loss_of(shard, &others.copied().chain([node]).collect::<Vec<_>>())
     };
-    let losses = stuck.into_iter().map(loss).collect();
+    // The target of a move loses only a copy.
+    let with_data = catalog.shards_with_data();
+    let losses = stuck.into_iter().filter(|shard| with_data.contains(shard)).map(loss).collect();
     if !operation.validate_only && !is_repeated {
         let command = match core.is_active(Feature::DeclaredDiskLoss) {
             true => CatalogCommand::Topology(TopologyChange::DeclareLost { node, disk }),

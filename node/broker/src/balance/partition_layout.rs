@@ -51,10 +51,12 @@ fn running_status(
 ) -> PartitionMoveStatus {
     let &PartitionMove { id, at, from, to, reason, .. } = own;
     let report = seen.partition_moves.get(&id).cloned().unwrap_or_default();
-    let is_stuck = catalog.shard(from).is_some_and(|source| seen.is_stuck(source));
-    let waits_for = match is_stuck {
-        true => Some(format!("shard {from} has no majority")),
-        false => report.waits_for.filter(|_| report.waited >= LONG_WAIT),
+    let is_stuck = |shard: &ShardId| catalog.shard(*shard).is_some_and(|end| seen.is_stuck(end));
+    let waits_for = match [from, to].into_iter().find(is_stuck) {
+        Some(shard) => Some(format!(
+            "shard {shard} has no majority: start its nodes, or follow `waymark cluster health`"
+        )),
+        None => report.waits_for.filter(|_| report.waited >= LONG_WAIT),
     };
     let stage = match waits_for {
         _ if own.is_switched || report.is_frozen => PartitionMoveStage::Switching,
@@ -65,6 +67,16 @@ fn running_status(
     let (bytes, copied_bytes) = (report.bytes, report.copied_bytes);
     let planned = status_of(catalog, PlannedPartitionMove { at, from, to, reason });
     PartitionMoveStatus { id: Some(id), stage, bytes, copied_bytes, waits_for, ..planned }
+}
+
+/// The throttle outlasts the tool that has set it, and `cluster balance --rate` does not change it.
+fn throttle_note(catalog: &Catalog, moves: &[PartitionMoveStatus]) -> Option<String> {
+    let is_limited = moves.iter().any(|status| status.reason == PartitionMoveReason::Reassignment);
+    catalog.reassignment_throttle().filter(|_| is_limited).map(|rate| {
+        format!(
+            "Kafka's throttle limits each reassignment to {rate} bytes a second: change it with `kafka-reassign-partitions --execute --additional --throttle`"
+        )
+    })
 }
 
 impl BrokerCore {
@@ -110,6 +122,7 @@ impl BrokerCore {
                 status.waits_for = checked.filter(|_| !is_new);
             }
             let left = status.bytes.saturating_sub(status.copied_bytes).saturating_mul(1_000);
+            let left = if status.stage == PartitionMoveStage::Cancelling { 0 } else { left };
             let copying_ms = left / self.partition_rate(catalog, status.reason).max(1);
             let until = busy_until.entry(seen.leader_of(status.from_shard)).or_default();
             *until = until.saturating_add(STEPS_TIME + Duration::from_millis(copying_ms));
@@ -118,6 +131,7 @@ impl BrokerCore {
         let names = topics.into_iter().filter_map(|id| Some(catalog.topic(id)?.name.clone()));
         layout.moving_topics = names.collect();
         layout.time_left += busy_until.into_values().max().unwrap_or_default();
+        layout.obstacles.extend(throttle_note(catalog, &moves));
         layout.partition_moves = moves;
         layout.is_settled = false;
         layout
@@ -130,7 +144,9 @@ impl BrokerCore {
         }
         let seen = self.observe();
         let notes = self.catalog(|catalog| {
-            let count = catalog.partition_moves().count() + catalog.queued_moves().count();
+            let queued = catalog.queued_moves();
+            let waiting = queued.filter(|(at, _)| catalog.partition_move(*at).is_none());
+            let count = catalog.partition_moves().count() + waiting.count();
             if count == 0 {
                 return hot_shards(catalog, &seen);
             }

@@ -86,6 +86,7 @@ async fn a_move_that_cannot_work_is_refused_with_its_cause() {
         ("spread missing", 1, "does not exist"),
         ("move orders --to-nodes 1,2", 2, "name the partition too"),
         ("move orders/7 --to-nodes 1,2", 1, "no partition 7"),
+        ("cancel orders/7", 1, "no partition 7"),
         ("move orders/0 --to-nodes 1,9", 1, "node 9"),
         ("move orders/0 --to-nodes 1,1", 1, "twice"),
         ("move orders/0 --to-nodes 1", 1, "min.insync.replicas"),
@@ -105,6 +106,7 @@ async fn a_move_that_cannot_work_is_refused_with_its_cause() {
     cluster.expect("topic move orders/0 --to-nodes 3,1", 1, "node 3");
     cluster.expect("topic move orders/0 --to-nodes 2,1 --wait 1m", 0, "is on the nodes 2");
     assert_eq!(replicas_of(&client, 0).await, [1, 2]);
+    cluster.expect("cluster replication 2 --to 3", 0, "waymark topic replication orders --to 3");
     ledger.judge(&client, RECORDS).await;
 }
 
@@ -140,4 +142,24 @@ async fn a_cancellation_a_deletion_and_an_erasure_each_leave_no_hidden_copy() {
         until_segments_are_gone(&cluster, node).await;
     }
     cluster.assert_settled();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_dead_target_of_a_move_can_be_removed_and_the_partition_stays_whole() {
+    let (mut cluster, _, _) = filled(4).await;
+    cluster.run("topic create large -p 1");
+    cluster.run("topic move large/0 --to-nodes 1,2 --wait 1m");
+    let lines = (0..8_000).map(|number| format!("{number:0500}\n")).collect::<String>();
+    cluster.run_with("produce large -z none -X batch.size=4096", &lines);
+    begin_slow_move(&cluster, "large", "4").await;
+    cluster.kill(4);
+    eventually("the move names its cause", async || {
+        let moves = cluster.run("cluster moves");
+        if moves.contains("has no majority") { Ok(()) } else { Err(moves) }
+    })
+    .await;
+    cluster.run("cluster balance --rate 0");
+    cluster.expect("cluster remove 4 --wait 2m", 0, "Node 4 is removed");
+    cluster.expect("topic move large/0 --to-nodes 3,1 --wait 1m", 0, "is on the nodes 3");
+    assert!(cluster.run("consume large -e") == lines);
 }
