@@ -84,7 +84,10 @@ fn configs(reported: wire::TopicConfigs) -> Result<TopicConfig> {
         key: entry.key,
         value: entry.value,
         read_only: entry.read_only,
-        legal: format!("{} {}", entry.range, entry.unit).trim().to_owned(),
+        legal: match entry.range.ends_with(&entry.unit) {
+            true => entry.range.clone(),
+            false => format!("{} {}", entry.range, entry.unit).trim().to_owned(),
+        },
     };
     Ok(TopicConfig {
         topic: reported.topic.unwrap_or_default().name,

@@ -204,7 +204,7 @@ async fn perform(
     ChangeOptions { dry_run, wait }: ChangeOptions,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
-    let untouched = match change {
+    let mut untouched = match change {
         ClusterChange::Replication { from, to } => Untouched::find(admin, from, to).await?,
         _ => Untouched::default(),
     };
@@ -220,6 +220,9 @@ async fn perform(
     let done = !dry_run && change.is_done(&layout);
     if done && wait.is_some() {
         wait::check_outcome(admin, &change).await?;
+    }
+    if done && let ClusterChange::Replication { from, to } = change {
+        untouched.add_placed(admin, from, to).await?;
     }
     let notes = untouched.everything.iter().chain(&untouched.other_factors).collect();
     context.out.either(&ChangeOutput { dry_run, done, notes, layout: &layout }, |_| {

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
 use super::super::output::{listed, or_dash, rendered, table};
-use crate::admin::{Admin, ClusterLayout, MoveStatus, PartitionMoveStatus};
+use crate::admin::{Admin, ClusterLayout, MoveStatus, PartitionMoveStage, PartitionMoveStatus};
 use crate::error::ErrorClass;
 
 /// Nodes report their progress once a second.
@@ -84,7 +84,7 @@ pub(super) fn text(layout: &ClusterLayout) -> String {
     lines.extend((!layout.moves.is_empty()).then(|| rendered(&rows)));
     lines.extend((!layout.partition_moves.is_empty()).then(|| of_partitions(layout)));
     let work = WorkLeft::of(&layout.moves, &layout.partition_moves);
-    lines.push(if work.moves == 0 { "No replica moves.".to_owned() } else { work.to_string() });
+    lines.push(if work.moves == 0 { "Nothing has to move.".to_owned() } else { work.to_string() });
     lines.extend(notes(layout, &layout.partition_moves).iter().map(|note| format!("note: {note}")));
     lines.join("\n")
 }
@@ -137,8 +137,10 @@ impl WorkLeft {
     ) -> Self {
         let replicas =
             replicas.into_iter().map(|own| (own.bytes, own.copied_bytes, own.time_left_ms));
-        let partitions =
-            partitions.into_iter().map(|own| (own.bytes, own.copied_bytes, own.time_left_ms));
+        let partitions = partitions.into_iter().map(|own| match own.stage {
+            PartitionMoveStage::Cancelling => (0, 0, own.time_left_ms),
+            _ => (own.bytes, own.copied_bytes, own.time_left_ms),
+        });
         replicas.chain(partitions).fold(Self::default(), |sum, (bytes, copied, time_ms)| Self {
             moves: sum.moves + 1,
             bytes: sum.bytes + bytes.saturating_sub(copied),

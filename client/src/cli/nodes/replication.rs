@@ -31,6 +31,9 @@ impl Untouched {
             topics.entry(topic.replication).or_default().push(topic.name);
         }
         let everything = match layout.pools.iter().find(|pool| pool.replication == from) {
+            None if topics.contains_key(&from) => {
+                Some(format!("Nothing changes: only placed partitions have the factor {from}."))
+            }
             None => Some(format!("Nothing changes: no topic or group has the factor {from}.")),
             Some(pool) if from == to && pool.target == to && pool.changing_shards == 0 => Some(
                 format!("Nothing changes: the command is for what has the factor {from} already."),
@@ -43,6 +46,26 @@ impl Untouched {
             kept_factor(pool.replication, to, &topics, has_groups(&layout, pool.replication))
         });
         Ok(Self { everything, other_factors: other_factors.collect() })
+    }
+
+    /// Names the topics that still have the factor after the change, by their placed partitions.
+    pub(super) async fn add_placed(
+        &mut self,
+        admin: &Admin,
+        from: i32,
+        to: i32,
+    ) -> Result<(), Failure> {
+        let topics = admin.list_topics().await?.into_iter();
+        let kept = topics.filter(|topic| topic.replication == from && from != to);
+        self.other_factors.extend(kept.take(NAMED_TOPICS).map(|topic| {
+            let change = SuggestedCommand::new("topic replication").operand(&topic.name);
+            format!(
+                "The factor stays {from} for the placed partitions of topic {}: change it with `{}`.",
+                topic.name,
+                change.option("to", to)
+            )
+        }));
+        Ok(())
     }
 }
 

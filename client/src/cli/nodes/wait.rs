@@ -10,6 +10,7 @@ use super::super::exit::{Exit, Failure};
 use super::moves::{WorkLeft, next_layout, notes};
 use super::state::state_of;
 use crate::admin::{Admin, ClusterChange, ClusterLayout, MoveReason, MoveStatus, NodePhase};
+use crate::error::ErrorClass;
 
 const POLL: Duration = Duration::from_millis(500);
 /// The time between two lines of progress in a log.
@@ -51,8 +52,17 @@ pub(super) async fn check_outcome(admin: &Admin, change: &ClusterChange) -> Resu
             | ClusterChange::TopicReplication { .. }
             | ClusterChange::MovePartition { .. }
     );
-    let is_planned = |layout| change.partition_moves(&layout).any(|moving| moving.id.is_none());
-    if is_of_topic && is_planned(admin.plan_change(change).await?) {
+    if !is_of_topic {
+        return Ok(());
+    }
+    let layout = admin.plan_change(change).await.map_err(|error| match error.class() {
+        ErrorClass::Retryable | ErrorClass::Ambiguous => Failure::from(error),
+        _ => Failure::new(
+            Exit::Refused,
+            format!("the moves have ended, but `waymark topic describe` may show another outcome than you asked for, because {error}"),
+        ),
+    })?;
+    if change.partition_moves(&layout).any(|moving| moving.id.is_none()) {
         let why = "the moves were cancelled or replaced: see `waymark cluster history`";
         return Err(Failure::new(Exit::Refused, why));
     }

@@ -173,7 +173,7 @@ fn check_shape(before: &EntryValues, after: &EntryValues) -> Result<(), String> 
     if let Some((before, after)) = both(REPLICATION).filter(|(before, after)| after != before) {
         return Err(format!(
             "it has {before} replicas, and the file says {after}: write {REPLICATION} = {before}, \
-             remove that key, or see `waymark cluster replication --help`"
+             remove that key, or see `waymark topic replication --help`"
         ));
     }
     Ok(())
