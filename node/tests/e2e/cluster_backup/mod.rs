@@ -4,6 +4,7 @@
 mod empty_shards;
 pub(crate) mod machines;
 mod missing_restores;
+mod moves;
 mod schemas;
 
 use std::fs;
