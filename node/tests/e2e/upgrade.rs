@@ -164,6 +164,25 @@ async fn finish(cluster: &mut Cluster, client: &Client) {
     cluster.ready().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a released program: tests/upgrade.sh"]
+async fn an_upgraded_cluster_that_is_even_moves_nothing() {
+    let cluster = Cluster::start_with(Program::Released, SETTINGS).await;
+    let (mut cluster, client) = cluster.with_topic(12).await;
+    for partitions in [1, 2, 5, 7] {
+        let topic = format!("of-{partitions}");
+        client.admin().create_topic(NewTopic::new(&topic).partitions(partitions)).await.unwrap();
+        send_some(&client, &topic).await.unwrap();
+    }
+    replace_each(&mut cluster, Program::Current).await;
+    client.admin().finish_upgrade().await.unwrap();
+    cluster.expect("cluster balance --wait 3m", 0, "The cluster is balanced");
+    for log in cluster.nodes().map(|node| cluster.log(node)) {
+        assert!(!log.contains("began the move of a partition"), "{log}");
+        assert!(!log.contains("began a move"), "{log}");
+    }
+}
+
 /// Each node stops at another entry, so that each replays another part of the log with the new
 /// program.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
