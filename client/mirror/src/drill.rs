@@ -200,6 +200,9 @@ impl Mirror {
         let omitted = Box::pin(self.omissions()).await?;
         if let Some(catalog) = &self.catalog {
             drill.catalog_changes = catalog.uncopied().await?;
+            // Read afterwards, or an erasure that was copied meanwhile would be in neither list.
+            let pending = Box::pin(self.standby.describe()).await?.pending_erasures;
+            drill.pending_erasures = pending.into_iter().map(|erasure| erasure.topic).collect();
             drill.notes.extend(catalog.own_revocations().await);
             drill.notes.extend(Box::pin(self.lacking_settings()).await?);
         } else if let Err(error) = self.source.sizes().await
