@@ -2,7 +2,7 @@
 //! invocation and a completion, which is a response, a rejection or an unknown outcome. Clients
 //! only append events; nothing is checked here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -244,6 +244,24 @@ impl History {
     #[must_use]
     pub fn last_acknowledged(&self) -> BTreeMap<u32, (u64, u64)> {
         self.last.lock().clone()
+    }
+
+    /// Returns the producers that have sent values, and have learned of none that it is stored.
+    #[must_use]
+    pub fn unacknowledged_producers(&self) -> BTreeSet<u32> {
+        let (mut senders, mut acknowledged) = (BTreeMap::new(), BTreeSet::new());
+        for (_, event) in self.events.lock().iter() {
+            match event {
+                Event::AppendInvoked { producer, value, .. } => {
+                    senders.insert(*value, *producer);
+                }
+                Event::AppendOk { value, .. } | Event::AppendImplied { value, .. } => {
+                    acknowledged.extend(senders.get(value).copied());
+                }
+                _ => {}
+            }
+        }
+        senders.into_values().filter(|producer| !acknowledged.contains(producer)).collect()
     }
 
     /// Returns the appends still in flight with their start times, oldest first.

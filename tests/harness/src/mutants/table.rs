@@ -21,7 +21,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("replaced-keeps-its-id", "G1", Profile::DiskReplaced, Breaks("R5"), 1),
     mutant("ack-of-another-offset", "G1", Profile::Calm, Breaks("G1"), 1),
     mutant("kafka-answers-the-last-first", "G1", Profile::KafkaClients, Breaks("G1"), 1),
-    mutant("ack-wrong-tag", "G1", Profile::Swarm, Says("take no records"), 21),
+    mutant("ack-wrong-tag", "G1", Profile::Calm, Says("get no acknowledgement"), 1),
     mutant("purge-past-checkpoint", "G1", Profile::Chaos, BreaksOrPanics("R5"), 3),
     mutant("punched-too-wide", "G1", Profile::References, Breaks("R6"), 1),
     mutant("carry-nothing", "G1", Profile::Chaos, Says("lacks entries before index"), 1),
@@ -117,7 +117,7 @@ pub const TABLE: &[Mutant] = &[
         "G6",
         Profile::PullInterrupted,
         Says("not serving them until a peer has sent them again"),
-        9,
+        10,
     ),
     mutant("damage-is-torn", "G6", Profile::JournalRot, Breaks("R5"), 49),
     mutant("doubtful-votes", "G6", Profile::JournalDoubt, Breaks("R5"), 5),
@@ -157,7 +157,7 @@ pub const TABLE: &[Mutant] = &[
         Says("No such file or directory"),
         18,
     ),
-    mutant("append-stream-never-ends", "G7", Profile::Calm, Says("never began to serve"), 1),
+    mutant("append-stream-never-ends", "G7", Profile::Calm, Says("never began to serve"), 4),
     mutant("removed-still-votes", "G7", Profile::Shrink, Says("takes part in an election"), 1),
     mutant("removed-while-leading", "G7", Profile::Balance, Breaks("S26"), 4),
     mutant("leaving-takes-replicas", "G7", Profile::Shrink, Says("replicas without a home"), 1),
@@ -167,7 +167,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("dead-node-hurries-all-polls", "G8", Profile::Idle10Nodes, Says("raises the calls"), 1),
     mutant("learner-reports-epoch", "G7", Profile::Balance, Says("epoch has gone back"), 1),
     mutant("checkpoint-above-applied", "G7", Profile::Swarm, BreaksOrPanics("R8"), 1),
-    mutant("torn-is-damage", "G7", Profile::PowerLossAll, Says("this node cannot serve yet"), 36),
+    mutant("torn-is-damage", "G7", Profile::PowerLossAll, Says("the journal is damaged"), 36),
     mutant(
         "newer-entries-at-once",
         "G7",
@@ -229,7 +229,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("condition-ignores-pending", "G10", Profile::Transactions, Breaks("G10d"), 1),
     mutant("fenced-learns-epoch", "G10", Profile::Transactions, Breaks("G10d"), 16),
     mutant("write-after-marker", "G10", Profile::Transactions, Breaks("G10e"), 3),
-    mutant("forgotten-ignored", "G10", Profile::Transactions, Breaks("G10e"), 97),
+    mutant("forgotten-ignored", "G10", Profile::Transactions, Breaks("G10e"), 108),
     mutant("markers-not-resent", "G10", Profile::Transactions, Breaks("G10e"), 7),
     mutant("age-restarts", "G10", Profile::Transactions, Breaks("G10e"), 1),
     mutant(
@@ -291,7 +291,7 @@ pub const TABLE: &[Mutant] = &[
         "G11",
         Profile::Schemas,
         Says("registered schema is refused"),
-        2,
+        3,
     ),
     mutant(
         "referenced-version-removed",
@@ -340,7 +340,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("cache-unreserved", "G8", Profile::BucketOutages, Breaks("R7"), 1),
     mutant("pull-takes-bundles", "G8", Profile::BucketOutages, Says("the offloaded segment"), 1),
     mutant("pass-skips-bundles", "G9", Profile::BucketCompaction, Says("not become clean"), 1),
-    mutant("filler-ends-bundle", "G9", Profile::BucketCompaction, Says("not become clean"), 4),
+    mutant("filler-ends-bundle", "G9", Profile::BucketCompaction, Says("not become clean"), 5),
     mutant("offload-keeps-rewrite", "G9", Profile::BucketCompaction, Says("a rewrite outlives"), 1),
     mutant("erase-skips-sweep", "G9", Profile::BucketCompaction, Says("an erased value is"), 1),
     mutant("retry-uses-new-partition-count", "G3", Profile::AppCases, Says("no duplicate"), 1),
@@ -361,7 +361,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("stop-skips-the-drain", "G5", Profile::AppCases, Says("stop repeats records"), 1),
     mutant("partial-publish-succeeds", "G1", Profile::AppCases, Says("record is lost"), 1),
     mutant("defaults-stay-in-catalog", "G7", Profile::TopicDefaults, Says("have the limit"), 1),
-    mutant("cold-page-skipped", "G10", Profile::Tiering, Breaks("G10"), 460_023),
+    mutant("cold-page-skipped", "G10", Profile::Tiering, Breaks("G10"), 460_024),
 ];
 
 /// Promises and rules that detect no bug in the table, and why. Each is tested against a

@@ -9,8 +9,18 @@ use crate::sim_run::SimRun;
 pub(crate) const CALM: Scenario = Scenario {
     name: "calm",
     description: "No fault strikes, so any failure is a plain bug.",
+    after_load: |sim, _| check_each_producer(sim),
     ..Scenario::of(Steps::Fixed(|_| Ok(())))
 };
+
+/// One producer that works would otherwise keep all partitions served.
+fn check_each_producer(sim: &SimRun) -> Result<(), Broken> {
+    let silent = sim.history.unacknowledged_producers();
+    match silent.is_empty() {
+        true => Ok(()),
+        false => Err(Broken(format!("the producers {silent:?} get no acknowledgement"))),
+    }
+}
 
 pub(crate) const LEADER_PARTITION: Scenario = Scenario {
     name: "leader-partition",
