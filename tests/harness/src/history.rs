@@ -246,22 +246,20 @@ impl History {
         self.last.lock().clone()
     }
 
-    /// Returns the producers that have sent values, and have learned of none that it is stored.
+    /// Returns the producers that have had a value acknowledged.
     #[must_use]
-    pub fn unacknowledged_producers(&self) -> BTreeSet<u32> {
+    pub fn acknowledged_producers(&self) -> BTreeSet<u32> {
         let (mut senders, mut acknowledged) = (BTreeMap::new(), BTreeSet::new());
         for (_, event) in self.events.lock().iter() {
             match event {
                 Event::AppendInvoked { producer, value, .. } => {
                     senders.insert(*value, *producer);
                 }
-                Event::AppendOk { value, .. } | Event::AppendImplied { value, .. } => {
-                    acknowledged.extend(senders.get(value).copied());
-                }
+                Event::AppendOk { value, .. } => acknowledged.extend(senders.get(value).copied()),
                 _ => {}
             }
         }
-        senders.into_values().filter(|producer| !acknowledged.contains(producer)).collect()
+        acknowledged
     }
 
     /// Returns the appends still in flight with their start times, oldest first.

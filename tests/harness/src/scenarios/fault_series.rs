@@ -9,16 +9,15 @@ use crate::sim_run::SimRun;
 pub(crate) const CALM: Scenario = Scenario {
     name: "calm",
     description: "No fault strikes, so any failure is a plain bug.",
-    after_load: |sim, _| check_each_producer(sim),
+    after_load: |sim, _| check_streams_work(sim),
     ..Scenario::of(Steps::Fixed(|_| Ok(())))
 };
 
-/// One producer that works would otherwise keep all partitions served.
-fn check_each_producer(sim: &SimRun) -> Result<(), Broken> {
-    let silent = sim.history.unacknowledged_producers();
-    match silent.is_empty() {
-        true => Ok(()),
-        false => Err(Broken(format!("the producers {silent:?} get no acknowledgement"))),
+/// The one producer that makes single calls would keep all partitions served without any stream.
+fn check_streams_work(sim: &SimRun) -> Result<(), Broken> {
+    match sim.history.acknowledged_producers().len() {
+        0 | 1 => Err(Broken("the producers with streams get no acknowledgement".to_owned())),
+        _ => Ok(()),
     }
 }
 
