@@ -156,11 +156,14 @@ async fn a_switch_carries_failed_jobs_and_log_starts_and_names_missed_records() 
     east.run("topic delete-records late -p 0 --before 5");
     let _mirror = pair.start_mirror();
     pair.await_check(|printed| printed.contains("note: topic late: 3 offsets were")).await;
+    // Otherwise the next deletion might overtake the copy too.
+    pair.await_check(|printed| printed.contains("not copied: 0 records")).await;
     east.run("topic delete-records late -p 0 --before 7");
     // A main cluster that lacks a node is the usual reason for a switch.
     pair.east.kill(3);
     let west = &pair.west;
-    assert!(pair.run("switch --to west --leave __own").contains("topic late: 3 offsets"));
+    let printed = pair.run("switch --to west --leave __own");
+    assert!(printed.contains("topic late: 3 offsets"), "{printed}");
     assert_eq!(west.run("consume late -e").lines().count(), 3);
     assert!(west.run("group redrive workers").contains("redrove 1 record"));
     pair.east.boot(3);
