@@ -84,7 +84,7 @@ pub(super) fn text(layout: &ClusterLayout) -> String {
     lines.extend((!layout.moves.is_empty()).then(|| rendered(&rows)));
     lines.extend((!layout.partition_moves.is_empty()).then(|| of_partitions(layout)));
     let work = WorkLeft::of(&layout.moves, &layout.partition_moves);
-    lines.push(if work.moves == 0 { "Nothing has to move.".to_owned() } else { work.to_string() });
+    lines.push(if work.moves == 0 { "No replica moves.".to_owned() } else { work.to_string() });
     lines.extend(notes(layout, &layout.partition_moves).iter().map(|note| format!("note: {note}")));
     lines.join("\n")
 }
