@@ -6,6 +6,7 @@ use waymark_proto::ids::{NodeId, PartitionId};
 use super::*;
 use crate::batch::tests::batch;
 use crate::command::{CatalogCommand, Command, Produce, ProduceItem, TopologyChange};
+use crate::moves::{PartitionMoveEntry, PartitionMoveStep};
 use crate::tests::arbitrary::{bootstrap, command, create, log, pool, topic};
 use crate::tiering::{Bundle, TieringEntry, TieringStep};
 use crate::topic_config::KeySet;
@@ -179,6 +180,19 @@ fn a_restore_needs_no_empty_shard_and_keeps_one_that_was_copied() {
     let target = RestoreTarget { cluster, nodes: Vec::new(), time_ms: 2, keeps_expired: false };
     let refusal = target.rewrite(&mut states).unwrap_err();
     assert_eq!(refusal, Refusal::Misplaced("the backup lacks a shard"));
+}
+
+#[test]
+fn a_restore_refuses_a_shard_that_a_partition_has_left_since_the_catalogs_checkpoint() {
+    let mut states = cluster();
+    for step in [PartitionMoveStep::Leave, PartitionMoveStep::Freeze, PartitionMoveStep::Drop] {
+        let entry = PartitionMoveEntry { at: at(1, 0), id: 1, step };
+        apply(&mut states, ShardId(1), Command::PartitionMove(entry));
+    }
+    let cluster = ClusterId([0; 16]);
+    let target = RestoreTarget { cluster, nodes: Vec::new(), time_ms: 2, keeps_expired: false };
+    let refusal = target.rewrite(&mut states).unwrap_err();
+    assert_eq!(refusal, Refusal::Misplaced("a partition moved while the backup ran"));
 }
 
 proptest! {
