@@ -12,6 +12,8 @@ use crate::sim_run::SimRun;
 
 /// Longer than a sweep, a checkpoint and the retries of an upload take together.
 const TIDY_WITHIN: Duration = Duration::from_secs(30);
+/// Bounds the wait for offloaded segments, of which each has [`TIDY_WITHIN`] to go.
+const ALL_SEGMENTS_GONE_WITHIN: Duration = Duration::from_secs(600);
 /// Each check reads the names of all objects.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -96,7 +98,11 @@ pub(crate) fn check(sim: &mut SimRun) -> Result<(), Broken> {
     let kept = |sim: &SimRun| {
         nodes(sim).flat_map(|node| node.shards()).find_map(|shard| offloaded_segment(&shard))
     };
+    let end = sim.hosts.elapsed() + ALL_SEGMENTS_GONE_WITHIN;
     while let Some(first) = kept(sim) {
+        if sim.hosts.elapsed() >= end {
+            return Err(Broken(format!("after {ALL_SEGMENTS_GONE_WITHIN:?}, {first}")));
+        }
         sim.wait_until_none(|sim| kept(sim).filter(|still| *still == first))?;
     }
     if settings.sweep_interval < TIDY_WITHIN {
