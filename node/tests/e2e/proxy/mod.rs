@@ -152,9 +152,11 @@ async fn a_login_its_renewal_and_the_issuers_keys_pass_the_proxy_only_if_it_is_s
 }
 
 /// Returns the answers of a registry with one schema, in the order in which an import asks.
-fn one_schema() -> [Value; 7] {
+/// The last one tells it that this registry is not Waymark's.
+fn one_schema() -> [Value; 8] {
+    let (subjects, product) = (json!(["orders-value"]), json!({ "version": "7.9.0" }));
     let version = json!({ "id": 7, "schema": "\"string\"" });
-    [json!(["orders-value"]), json!({}), json!({}), json!([1]), json!({}), json!([1]), version]
+    [subjects, json!({}), json!({}), json!([1]), json!({}), json!([1]), version, product]
 }
 
 #[tokio::test]
