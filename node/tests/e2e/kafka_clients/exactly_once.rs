@@ -58,6 +58,8 @@ struct CopyRun {
     copies: Vec<CopyJob>,
     folder: tempfile::TempDir,
     next_input: u32,
+    /// Why writes of inputs have failed.
+    failures: Vec<String>,
 }
 
 impl CopyRun {
@@ -70,7 +72,8 @@ impl CopyRun {
         };
         let copies = programs.into_iter().enumerate().map(copy).collect();
         let writer = cluster.client().await.atomic_writer("inputs").await.unwrap();
-        Self { cluster, writer, copies, folder: tempfile::tempdir().unwrap(), next_input: 0 }
+        let folder = tempfile::tempdir().unwrap();
+        Self { cluster, writer, copies, folder, next_input: 0, failures: Vec::new() }
     }
 
     /// Counts the committed records of a topic by their value.
@@ -92,6 +95,7 @@ impl CopyRun {
                 matches!(error.class(), ErrorClass::Retryable | ErrorClass::Ambiguous),
                 "{error}"
             );
+            self.failures.push(error.to_string());
         }
     }
 

@@ -84,7 +84,8 @@ pub(crate) async fn copies_while_the_cluster_grows(programs: Vec<(ClientProgram,
     let inputs = run.values(TOPIC);
     assert!(inputs.values().all(|times| *times == 1), "{inputs:?}");
     assert_eq!(jobs, inputs.len(), "each input is one job");
-    assert_eq!(inputs.len(), run.next_input as usize, "an input has failed");
+    assert!(run.failures.is_empty(), "inputs have failed: {:#?}", run.failures);
+    assert_eq!(inputs.len(), run.next_input as usize, "an input is missing");
     assert!(run.copies.iter().all(|copy| copy.restarts == 0), "a program has failed");
     let led = led_partitions(&client).await;
     assert!(led.len() == NODES && led.values().all(|count| (3..=5).contains(count)), "{led:?}");
