@@ -285,6 +285,7 @@ async fn one_node_and_three_nodes_of_a_release_grow_after_the_upgrade() {
         }
         cluster.ready().await;
         cluster.run(&format!("cluster replication {size} --to 3 --wait 2m"));
+        cluster.run("cluster balance --wait 2m");
         // An idle client would know only the node that leaves.
         cluster.run("cluster drain 1 --wait 2m");
         ledger.send(&producer, 10_000..15_000).await;

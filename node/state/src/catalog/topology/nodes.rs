@@ -211,6 +211,14 @@ impl Catalog {
                     "node {other} is drained already. Run `{}` first",
                     SuggestedCommand::new("cluster undrain").operand(other)
                 ),
+                Some(other)
+                    if self.move_of(shard).is_some_and(|it| it.removing.contains(other)) =>
+                {
+                    format!(
+                        "its replica on node {other} is moving to another node. Run `{}` first",
+                        SuggestedCommand::new("cluster balance").option("wait", "10m")
+                    )
+                }
                 Some(other) => format!(
                     "its replica on node {other} is not in sync. Bring that node back, and let it catch up"
                 ),

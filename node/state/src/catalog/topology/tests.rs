@@ -151,6 +151,18 @@ fn a_drain_survives_a_restart_and_forbids_a_second_one() {
 }
 
 #[test]
+fn a_drain_beside_a_move_names_the_move_and_not_a_missing_node() {
+    let without_third = |catalog: &Catalog| {
+        let is_in_sync = |shard, node| (shard, node) != (SHARD, NodeId(3));
+        catalog.check_stop(NodeId(1), is_in_sync).unwrap_err().to_string()
+    };
+    assert!(without_third(&four_nodes()).contains("Bring that node back"));
+    let moving = without_third(&after(four_nodes(), [start(&[3], &[4])]));
+    assert!(moving.contains("node 3 is moving"), "{moving}");
+    assert!(moving.contains("waymark cluster balance --wait 10m"), "{moving}");
+}
+
+#[test]
 fn a_topic_never_shows_more_replicas_than_it_has() {
     let factor = |catalog: &Catalog| catalog.topic(topic(1)).unwrap().replication;
     let lowered = after(four_nodes(), [Change::SetReplication { from: 3, to: 1 }]);
