@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tokio::time::Instant;
 use tonic::transport::Channel;
 use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1 as wire;
@@ -22,6 +23,8 @@ use crate::server_error::from_failure;
 
 /// The most bytes of one write.
 const MAX_BYTES: usize = 4 << 20;
+/// How often a write is sent again after a change of leaders has aborted it.
+const MAX_RESENDS: u32 = 3;
 
 /// Commits records for any partitions, and the offsets of the records from which they were made, in
 /// one transaction. A program that does so has exactly one output for each input, whatever fails.
@@ -192,7 +195,8 @@ impl AtomicWriter {
         &mut self,
         request: &mut wire::AtomicWriteRequest,
     ) -> Result<wire::AtomicWriteResponse> {
-        let mut may_have_expired = true;
+        let (mut may_have_expired, mut resends) = (true, 0);
+        let last_resend = Instant::now() + self.client.config().api_timeout;
         loop {
             request.identity = Some(self.identity);
             let asked = &*request;
@@ -211,6 +215,18 @@ impl AtomicWriter {
                 {
                     self.identity = init(&self.client, &self.name, Some(self.identity)).await?;
                     may_have_expired = false;
+                }
+                // Nothing of it is committed, and no late copy of the request can change that.
+                Ok(wire::AtomicWriteResponse {
+                    committed: false,
+                    failure: Some(cause),
+                    next: Some(next),
+                    ..
+                }) if cause.code() == ErrorCode::CoordinatorLoading
+                    && resends < MAX_RESENDS
+                    && Instant::now() < last_resend =>
+                {
+                    (self.identity, resends) = (next, resends + 1);
                 }
                 answer => return answer,
             }
@@ -235,7 +251,8 @@ impl<'a> AtomicWrite<'a> {
         self
     }
 
-    /// Commits the write. On success, every `read_committed` reader can see its records.
+    /// Commits the write. On success, every `read_committed` reader can see its records. A write
+    /// that a change of leaders aborts is sent again, up to three times.
     ///
     /// # Errors
     /// Of the class [`ErrorClass::Ambiguous`] if the outcome is unknown; the next write ends this

@@ -1,7 +1,9 @@
 //! Atomic writes and the commands for transactions, against real nodes.
 
+use std::cell::Cell;
 use std::time::Duration;
 
+use tokio::sync::watch;
 use waymark_client::{Client, ConsumerConfig, ErrorClass, ErrorCode, OffsetReset, ProducerRecord};
 use waymark_proto::batch::{Compression, PlainRecord, encode};
 use waymark_proto::v1::{self, atomic_write_service_client::AtomicWriteServiceClient};
@@ -109,6 +111,32 @@ async fn a_failed_write_changes_nothing_and_its_consumer_reads_the_inputs_again(
         "the ledger names the writer"
     );
     assert_eq!(cluster.run(&format!("consume {TOPIC} -e")), "input\nnew\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transfers_of_all_leaders_fail_no_write_and_repeat_none() {
+    let (cluster, client) = Cluster::start("").await.with_topic(1).await;
+    let mut writer = client.atomic_writer("billing-1").await.unwrap();
+    let (written, is_over) = (watch::Sender::new(0), Cell::new(false));
+    let write = async {
+        while !is_over.get() {
+            let value = written.borrow().to_string();
+            let record = ProducerRecord::new(TOPIC).value(value);
+            writer.write().records([record]).commit().await.unwrap();
+            written.send_modify(|count| *count += 1);
+        }
+    };
+    let transfer = async {
+        for node in (1..=3).cycle().take(12) {
+            // So no write meets all transfers.
+            written.subscribe().changed().await.unwrap();
+            client.admin().transfer_leaders_from(node).await.unwrap();
+        }
+        is_over.set(true);
+    };
+    tokio::join!(write, transfer);
+    let read = cluster.run(&format!("consume {TOPIC} -e"));
+    assert!(read.lines().eq((0..*written.borrow()).map(|value| value.to_string())), "{read}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
