@@ -72,6 +72,7 @@ pub fn from_wire(wire: v1::Failure) -> Failure {
     failure.subject = wire.subject;
     failure.retry_after_ms = wire.retry_after_ms;
     failure.log_start_offset = wire.log_start_offset;
+    failure.actual = wire.actual;
     failure.limit = wire.limit;
     let faults = wire.records.into_iter().map(|fault| (fault.record(), fault.message));
     failure.records = faults.collect();

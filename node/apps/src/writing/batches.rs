@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use waymark_node_base::mutants;
 use waymark_node_broker::admin::Topic;
 use waymark_node_grpc::plain;
 use waymark_node_state::topic_config::TopicConfig;
@@ -13,7 +14,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::partitioner::partition_for_key;
 use waymark_proto::v1;
 
-use crate::refusal::{invalid, on_wire};
+use crate::refusal::{invalid, on_wire, unavailable};
 
 /// The most records of a request.
 pub(super) const MOST_RECORDS: usize = 10_000;
@@ -131,6 +132,21 @@ impl PlannedBatch {
         failure.records.clear();
         failure
     }
+}
+
+/// Returns a retriable failure if a leader has refused `dated_ms`, the time that this node gave to
+/// records without one. The caller is not at fault, and another node's clock may fit.
+pub(super) fn clock_conflict(refusal: &Failure, dated_ms: i64) -> Option<Failure> {
+    let is_own_time = refusal.code == FailureCode::InvalidTimestamp
+        && refusal.actual == Some(dated_ms)
+        && !mutants::planted!("caller-blamed-for-clock");
+    is_own_time.then(|| {
+        unavailable(format!(
+            "this node has dated a record by its clock, and the leader refuses {}: try another \
+             node. `waymark cluster health` names a wrong clock",
+            refusal.message
+        ))
+    })
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 use waymark_proto::v1;
 
-use super::batches::{BatchLayout, MOST_RECORDS, PlannedBatch, batch_limit};
+use super::batches::{BatchLayout, MOST_RECORDS, PlannedBatch, batch_limit, clock_conflict};
 use super::duplicates::{Duplicate, ticket_reused};
 use super::tickets::next_ticket;
 use crate::caller::AppCaller;
@@ -70,6 +70,8 @@ struct Publication<'a> {
     topic: &'a Topic,
     has_ticket: bool,
     has_several: bool,
+    /// The timestamp of the records that have none of their own.
+    dated_ms: i64,
     /// The batches that are not known to be stored.
     unstored: BTreeMap<TopicPartition, VecDeque<(PlannedBatch, Bytes)>>,
     /// The partitions whose first unstored batch this node may have stored.
@@ -93,12 +95,12 @@ impl<'a> Publication<'a> {
             },
         };
         let producer = ticket.map(producer_of).transpose()?;
-        let now_ms = caller.now_ms();
+        let dated_ms = caller.now_ms();
         let mut unstored: BTreeMap<_, VecDeque<_>> = BTreeMap::new();
         let batches = layout.divide(request.records.iter().enumerate());
         let has_several = batches.len() > 1;
         for batch in batches {
-            let bytes = batch.encode(&request.records, topic, producer, now_ms)?;
+            let bytes = batch.encode(&request.records, topic, producer, dated_ms)?;
             // One bad record must not leave the other batches stored.
             if has_several {
                 let checked = caller.guard().check_batch(topic.id, &bytes);
@@ -110,7 +112,17 @@ impl<'a> Publication<'a> {
         let placements = vec![v1::Placement::default(); request.records.len()];
         let has_ticket = ticket.is_some();
         let in_doubt = BTreeSet::new();
-        Ok(Self { caller, request, topic, has_ticket, has_several, unstored, in_doubt, placements })
+        Ok(Self {
+            caller,
+            request,
+            topic,
+            has_ticket,
+            has_several,
+            dated_ms,
+            unstored,
+            in_doubt,
+            placements,
+        })
     }
 
     async fn store(&mut self, deadline: Instant) -> Result<(), Failure> {
@@ -118,6 +130,11 @@ impl<'a> Publication<'a> {
         while !self.unstored.is_empty() {
             let mut obstacle = None;
             for (at, receipt) in self.send_first_batches(deadline).await {
+                let refusal = receipt.as_ref().err();
+                if let Some(conflict) = refusal.and_then(|why| clock_conflict(why, self.dated_ms)) {
+                    // The batches keep their time, so only the caller's retry can succeed.
+                    return Err(conflict);
+                }
                 match self.note_receipt(at, receipt, deadline).await {
                     Ok(()) => retries.note_progress(),
                     Err(failure) if self.may_repeat_after(&failure) => obstacle = Some(failure),

@@ -12,7 +12,7 @@ use waymark_proto::failure::{Failure, FailureCode, RetryClass};
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::v1;
 
-use super::batches::{BatchLayout, MOST_RECORDS, batch_limit};
+use super::batches::{BatchLayout, MOST_RECORDS, batch_limit, clock_conflict};
 use super::tickets::{explained, identity_of, writer_ticket};
 use crate::caller::AppCaller;
 use crate::opaque::{Opaque as _, RecordAck, WriterTicket, id_bytes, member_id};
@@ -75,7 +75,8 @@ async fn write(
     let ticket: WriterTicket = caller.parse(&request.ticket)?;
     let acks = request.consumed.iter().map(|text| caller.parse(text));
     let Consumed { group_id, member, offsets } = consumed(acks.collect::<Result<_, _>>()?)?;
-    let batches = batches_of(caller, request.records).await?;
+    let dated_ms = caller.now_ms();
+    let batches = batches_of(caller, request.records, dated_ms).await?;
     let identity = identity_of(&ticket);
     let write = v1::AtomicWriteRequest {
         writer: ticket.writer,
@@ -92,7 +93,11 @@ async fn write(
             // After an unknown outcome, only the caller may retry: it must know that a later
             // refusal does not speak for this attempt.
             Err(failure) if is_undone(&failure) => retries.pause_after(failure).await?,
-            Err(failure) => return Err(explained(failure)),
+            Err(failure) => {
+                return Err(
+                    clock_conflict(&failure, dated_ms).unwrap_or_else(|| explained(failure))
+                );
+            }
         }
     }
 }
@@ -100,6 +105,7 @@ async fn write(
 async fn batches_of(
     caller: &AppCaller,
     given: Vec<v1::TopicRecord>,
+    dated_ms: i64,
 ) -> Result<Vec<v1::AtomicBatch>, Failure> {
     let mut positions: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     let mut records = Vec::with_capacity(given.len());
@@ -119,7 +125,7 @@ async fn batches_of(
             batches.push(v1::AtomicBatch {
                 topic_id: id_bytes(topic.id),
                 partition: Some(planned.partition),
-                batch: planned.encode(&records, &topic, None, caller.now_ms())?,
+                batch: planned.encode(&records, &topic, None, dated_ms)?,
             });
         }
     }

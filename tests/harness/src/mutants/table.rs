@@ -357,6 +357,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("fingerprint-has-the-clock", "G10", Profile::AppCases, Says("another outcome"), 1),
     mutant("renewal-stops", "G12", Profile::AppCases, Says("a failed delivery"), 1),
     mutant("surplus-is-released", "G12", Profile::AppCases, Says("a failed delivery"), 1),
+    mutant("caller-blamed-for-clock", "G7", Profile::AppCases, Says("the leader's clock"), 1),
     mutant("old-leaders-ack-settles", "G12", Profile::AppCases, Says("ack id settles"), 1),
     mutant("stop-skips-the-drain", "G5", Profile::AppCases, Says("stop repeats records"), 1),
     mutant("partial-publish-succeeds", "G1", Profile::AppCases, Says("record is lost"), 1),

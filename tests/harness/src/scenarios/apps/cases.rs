@@ -9,7 +9,9 @@ use waymark_proto::v1;
 use waymark_proto::v1::ticket_request::Purpose;
 
 use super::callers::{AppCaller, AppStream, accepting, acks, number_of, record};
-use super::load::{add_partitions, administer, caller, create_queue, create_topic, named};
+use super::load::{
+    add_partitions, administer, caller, create_queue, create_topic, create_topic_with, named,
+};
 use crate::fault_kinds::FaultKind;
 use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_hosts::Broken;
@@ -20,8 +22,9 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     name: "app-cases",
     description: "Callers of `AppService` repeat a request after partitions were added, reuse a \
         ticket, acknowledge out of order, begin at the end, read a backlog, share a long poll, \
-        repeat and abort an atomic write, hold a job beyond its lock time, settle the delivery of a \
-        former leader, acknowledge at a node that stops, and publish while a leader is down.",
+        repeat and abort an atomic write, hold a job beyond its lock time, write through a node \
+        whose clock is ahead, settle the delivery of a former leader, acknowledge at a node that \
+        stops, and publish while a leader is down.",
     fault_kinds: &[FaultKind::Members, FaultKind::Moves, FaultKind::Down],
     pace: Pace::STEADY,
     ..Scenario::of(Steps::Fixed(run))
@@ -47,6 +50,7 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     create_topic(sim, "app-jobs", 3)?;
     create_queue(sim, "app-jobs")?;
     step(sim, slow_worker)?;
+    clock_ahead(sim)?;
     former_leader(sim)?;
     stopped_node(sim)?;
     crashed_leader(sim)
@@ -328,5 +332,36 @@ fn crashed_leader(sim: &mut SimRun) -> Result<(), Broken> {
             &(0..20).collect(),
             "a published record is lost",
         )
+    })
+}
+
+/// The clock is too close to the others to be overruled, and too far ahead for the topic.
+fn clock_ahead(sim: &mut SimRun) -> Result<(), Broken> {
+    const TOPIC: &str = "app-clocks";
+    const AHEAD_MS: i64 = 20_000;
+    const WRITES: u64 = 6;
+    create_topic_with(sim, TOPIC, 1, &[("message.timestamp.after.max.ms", "5000")])?;
+    // Each node has its turn, since the one that checks a timestamp accepts its own.
+    for node in sim.hosts.nodes() {
+        sim.cluster.shift_clock(node, AHEAD_MS);
+        step(sim, async |caller| {
+            let mut ticket = caller.ticket(Purpose::Writer("app-dater".to_owned())).await?;
+            for number in 0..WRITES {
+                let output = v1::TopicRecord { topic: TOPIC.into(), record: Some(record(0, None)) };
+                let write = v1::TransactRequest { ticket, records: vec![output], consumed: vec![] };
+                ticket = caller.transact(&write).await?;
+                caller.publish(TOPIC, "", vec![record(number, None)]).await?;
+            }
+            Ok(())
+        })?;
+        sim.cluster.shift_clock(node, -AHEAD_MS);
+    }
+    let written = 2 * WRITES * sim.hosts.nodes().count() as u64;
+    step(sim, async move |caller| {
+        let future = v1::LogRecord { timestamp_ms: Some(i64::MAX / 2), ..record(0, None) };
+        let code = caller.publish(TOPIC, "", vec![future]).await.err().map(|status| status.code());
+        same(&code, &Some(Code::InvalidArgument), "a caller's own timestamp is not refused")?;
+        let stored = caller.read_all(TOPIC).await?.len() as u64;
+        same(&stored, &written, "a refused record is stored")
     })
 }

@@ -165,11 +165,25 @@ pub(in crate::scenarios) fn create_topic(
     name: &str,
     partitions: i32,
 ) -> Result<(), Broken> {
+    create_topic_with(sim, name, partitions, &[])
+}
+
+pub(super) fn create_topic_with(
+    sim: &mut SimRun,
+    name: &str,
+    partitions: i32,
+    settings: &[(&str, &str)],
+) -> Result<(), Broken> {
+    let config = |&(key, value): &(&str, &str)| v1::ConfigValue {
+        key: key.to_owned(),
+        value: Some(value.to_owned()),
+    };
     let topic_id = [(); 2].map(|()| sim.hosts.draw(1, u64::MAX).to_be_bytes()).concat().into();
     let topic = v1::NewTopic {
         name: name.to_owned(),
         topic_id,
         partitions: Some(partitions),
+        configs: settings.iter().map(config).collect(),
         ..Default::default()
     };
     administer(sim, v1::CreateTopicsRequest { topics: vec![topic], ..Default::default() })
