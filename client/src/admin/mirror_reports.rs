@@ -5,7 +5,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 use wire::MirrorFindingKind::{Delay, Note, Problem};
 
-use super::words::span;
+use super::explain::words::span;
 
 /// What a cluster does in its pair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
