@@ -11,7 +11,7 @@
 name: waymark-secure
 
 x-command: &command
-  image: waymark:0.5.0
+  image: waymark:0.6.0
   pull_policy: never
   read_only: true
 

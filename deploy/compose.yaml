@@ -10,7 +10,7 @@
 name: waymark
 
 x-node: &node
-  image: waymark:0.5.0
+  image: waymark:0.6.0
   # No registry has the image: waymark-1 builds it for all nodes.
   pull_policy: never
   read_only: true

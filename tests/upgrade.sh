@@ -4,8 +4,8 @@
 # upgrade.sh [--last] [FOLDER]: builds those programs in FOLDER, with 5 GB of room. A named folder keeps them, so that the next
 # run is short. With --last, only the upgrade from the last release runs. Needs git, with the history.
 set -eu
-# The commits of 0.1.0 to 0.4.0.
-releases=(4986300 055fb0d3 78b3cfb9 bbc98693)
+# The commits of 0.1.0 to 0.5.0.
+releases=(4986300 055fb0d3 78b3cfb9 bbc98693 9a8cd0ef)
 if [ "${1:-}" = --last ]; then releases=("${releases[@]: -1}") && shift; fi
 cd "$(dirname "$0")/.."
 folder=${1:-$(mktemp -d)}

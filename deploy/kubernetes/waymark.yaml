@@ -129,7 +129,7 @@ spec:
               app.kubernetes.io/instance: waymark
       containers:
         - name: waymark
-          image: "waymark:0.5.0"
+          image: "waymark:0.6.0"
           imagePullPolicy: IfNotPresent
           args: [node]
           env:
