@@ -19,12 +19,13 @@ use crate::feature::Features;
 use crate::reply::Effect;
 use crate::shard::{EntryAt, ShardState};
 
-/// The entries and effects recorded with the releases 0.1.0 to 0.4.0.
-const RELEASES: [&str; 4] = [
+/// The entries and effects recorded with the releases 0.1.0 to 0.5.0.
+const RELEASES: [&str; 5] = [
     include_str!("data/entries-1.txt"),
     include_str!("data/entries-2.txt"),
     include_str!("data/entries-3.txt"),
     include_str!("data/entries-4.txt"),
+    include_str!("data/entries-5.txt"),
 ];
 
 struct Recorded {
