@@ -57,6 +57,7 @@ mod sim_bucket;
 pub mod sim_cluster;
 pub mod sim_hosts;
 mod sim_run;
+pub mod single_run;
 pub mod swarm;
 mod teams;
 mod tiered;

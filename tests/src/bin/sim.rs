@@ -3,42 +3,24 @@
 //! usage error, 3 if a node failed, 4 on a real-time timeout.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{BufWriter, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser;
 use tracing::Level;
 use waymark_harness::batch::RunBatch;
-use waymark_harness::checkers::log_lines::Unexpected;
 use waymark_harness::checkout::Checkout;
-use waymark_harness::counters::Counters;
-use waymark_harness::history::History;
-use waymark_harness::outcome::Outcome;
 use waymark_harness::plan::{Plan, STORM_SECONDS};
 use waymark_harness::run_cache::RunCache;
-use waymark_harness::runner::{RunVerdict, run};
 use waymark_harness::scenarios::profile::Profile;
-use waymark_harness::sim_hosts::Broken;
 use waymark_harness::swarm::FaultClass;
-use waymark_harness::trace_hash::{Fingerprint, TraceHash};
-use waymark_harness::{deterministic_libc, evidence, meta};
-use waymark_node_base::mutants;
+use waymark_harness::{evidence, meta, single_run};
 
 /// The default seed range, and the end of the range for a batch with a time limit.
 const SEEDS: Range<u64> = 1..101;
 const UNTIL_TIME_ENDS: u64 = 1_000_000;
-/// Real-time limit of a run, and the extra allowance per simulated second of a storm.
-const PATIENCE: Duration = Duration::from_secs(300);
-const PATIENCE_PER_SECOND: Duration = Duration::from_secs(10);
-/// Consecutive watchdog checks, one per real second, that may see the same step. A step takes
-/// milliseconds. Tasks that never go idle stop simulated time, which only real time can detect.
-const MAX_IDLE_CHECKS: u32 = 30;
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the real nodes and clients on a simulated network, disk and clock, under faults that follow
 /// from a seed, and checks what was promised. The same seed gives the same run.
@@ -187,7 +169,10 @@ fn main() -> ExitCode {
             let plan = arguments.plan(*profile, seed.unwrap_or(SEEDS.start));
             ExitCode::from(u8::from(!meta::repeats(&plan)))
         }
-        (Some(seed), [profile]) => run_here(&arguments, arguments.plan(*profile, seed)),
+        (Some(seed), [profile]) => {
+            let plan = arguments.plan(*profile, seed);
+            ExitCode::from(single_run::run_here(plan, arguments.level, arguments.trace).exit_code)
+        }
         (Some(seed), _) => {
             let batch = SimArguments { seeds: Some(seed..seed + 1), ..arguments }.batch();
             ExitCode::from(u8::from(!batch.run()))
@@ -204,100 +189,4 @@ fn write_evidence(path: &Path) -> ExitCode {
             ExitCode::from(2)
         }
     }
-}
-
-fn run_here(arguments: &SimArguments, plan: Plan) -> ExitCode {
-    deterministic_libc::count_panics();
-    watch(PATIENCE + PATIENCE_PER_SECOND * u32::try_from(plan.seconds).unwrap_or(u32::MAX));
-    let _planted = plan.plant.map(mutants::plant);
-    let (level, trace, counters) = (arguments.level, arguments.trace.clone(), Counters::default());
-    let (seed, counted) = (plan.seed, counters.clone());
-    let simulated =
-        deterministic_libc::run(seed, move || simulate(&plan, level, trace.as_deref(), &counted));
-    let mut outcome = Outcome { counts: counters.counts(), ..Outcome::default() };
-    let code = match simulated {
-        Err(broken) => {
-            println!("broken: {broken}");
-            outcome.broken = Some(broken.to_string());
-            3
-        }
-        Ok((verdict, fingerprint)) => {
-            println!("fingerprint {fingerprint}");
-            println!("{} acknowledged in {:?} simulated", verdict.acknowledged, verdict.elapsed);
-            let mut violated =
-                verdict.violations.iter().map(|violation| format!("violated {violation}"));
-            let first = violated.next().into_iter().chain(verdict.around);
-            first.chain(violated).for_each(|line| println!("{line}"));
-            outcome.fingerprint = fingerprint.to_string();
-            outcome.acknowledged = verdict.acknowledged as u64;
-            outcome.read = verdict.read as u64;
-            outcome.simulated_ms = u64::try_from(verdict.elapsed.as_millis()).unwrap_or(u64::MAX);
-            if let Some(broken) = &verdict.broken {
-                println!("broken: {broken}");
-                outcome.broken = Some(broken.to_string());
-            }
-            outcome.violations = verdict.violations.iter().map(ToString::to_string).collect();
-            u8::from(!verdict.violations.is_empty())
-        }
-    };
-    println!("{}", outcome.line());
-    ExitCode::from(code)
-}
-
-/// Writes the client history next to the trace, one event per line.
-fn write_history(trace: &Path, history: &History) -> std::io::Result<()> {
-    let mut file = BufWriter::new(File::create(format!("{}.history", trace.display()))?);
-    for (at, event) in history.stamped() {
-        writeln!(file, "{:>9.3} s  {event:?}", at.as_secs_f64())?;
-    }
-    file.flush()
-}
-
-fn simulate(
-    plan: &Plan,
-    level: Level,
-    trace: Option<&Path>,
-    counters: &Counters,
-) -> Result<(RunVerdict, Fingerprint), Broken> {
-    let hash = TraceHash::new(level, trace, counters, Unexpected::of(plan));
-    let hash = hash.map_err(|error| Broken(format!("the trace cannot be written: {error}")))?;
-    let cluster = Arc::new(plan.cluster().reporting_acks_to(hash.acks()));
-    let verdict = tracing::subscriber::with_default(hash.clone(), || run(plan, &cluster, counters));
-    // This flushes the trace, so do it for a failed run too.
-    let fingerprint = hash.fingerprint();
-    let verdict = verdict?;
-    if let Some(trace) = trace {
-        let written = write_history(trace, &verdict.history);
-        written.map_err(|error| Broken(format!("the history cannot be written: {error}")))?;
-    }
-    match hash.unexpected().as_slice() {
-        // A violation is more informative than an unexpected log line.
-        [] => Ok((verdict, fingerprint)),
-        _ if !verdict.violations.is_empty() => Ok((verdict, fingerprint)),
-        lines => Err(Broken(format!("unexpected log lines: {}", lines.join("; ")))),
-    }
-}
-
-#[allow(clippy::disallowed_methods, reason = "real time, on a real thread, beside the simulation")]
-fn watch(patience: Duration) {
-    std::thread::spawn(move || {
-        let (mut waited, mut seen, mut in_vain) = (Duration::ZERO, None, 0);
-        // Count sleeps instead of reading the clock: a suspended process is not a slow one.
-        while waited < patience && in_vain < MAX_IDLE_CHECKS {
-            std::thread::sleep(POLL_INTERVAL);
-            waited += POLL_INTERVAL;
-            let step = deterministic_libc::step_under_way();
-            in_vain = if step.is_some() && step == seen { in_vain + 1 } else { 0 };
-            seen = step;
-        }
-        let why = if in_vain < MAX_IDLE_CHECKS {
-            format!("no end after {waited:?} of real time")
-        } else {
-            let about = "a task spins, two wake each other for ever, or a lock is held twice";
-            format!("simulated time stands still for {in_vain} s of real time: {about}")
-        };
-        println!("broken: {why}");
-        println!("{}", Outcome { broken: Some(why), ..Outcome::default() }.line());
-        std::process::exit(4);
-    });
 }
