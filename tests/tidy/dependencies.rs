@@ -1,7 +1,6 @@
 //! Checks the dependencies: licences, sources and banned crates. `deny.toml` has the same rules for
 //! cargo-deny; this check needs no tool and no network.
 
-use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::Value;
@@ -74,41 +73,10 @@ pub(crate) fn packages() -> Vec<Package> {
         .collect()
 }
 
-fn run(command: &mut Command) -> String {
+pub(crate) fn run(command: &mut Command) -> String {
     let output = command.output().expect("cargo can be started");
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).into_owned()
-}
-
-/// Checks that `cargo test -p LAYER` gives each dependency the features of `--workspace`.
-pub(crate) fn check_features() -> Vec<Finding> {
-    let built = |selection: &[&str]| -> BTreeSet<String> {
-        let mut tree = Command::new(env!("CARGO"));
-        tree.args(["tree", "--locked", "--offline", "--prefix=none", "--format={p} [{f}]"]);
-        let tree =
-            run(tree.arg("--edges=normal,dev,no-proc-macro").args(selection).current_dir(root()));
-        tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
-    };
-    let all = built(&["--workspace"]);
-    let names = all.iter().filter_map(|line| line.split(' ').next());
-    let mut findings = Vec::new();
-    let is_tested_alone = |name: &&str| {
-        name.starts_with("waymark-node") || ["waymark-tests", "waymark-tidy"].contains(name)
-    };
-    for layer in names.filter(is_tested_alone) {
-        findings.extend(
-            built(&["-p", layer]).difference(&all).filter(|line| !line.is_empty()).map(|other| {
-                Finding {
-                    path: "tests/workspace-hack/Cargo.toml".to_owned(),
-                    line: 0,
-                    cure: format!(
-                        "the tests of {layer} build {other} again: ask for its other features here"
-                    ),
-                }
-            }),
-        );
-    }
-    findings
 }
 
 pub(crate) fn check(package: &Package) -> Vec<Finding> {

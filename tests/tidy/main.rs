@@ -1,6 +1,7 @@
 //! Style rules that every file must follow, without exceptions. Each finding gives a location and a
 //! fix. The rules never modify a file, and each has a test with a small bad example.
 
+mod builds;
 mod commands;
 mod dependencies;
 mod layers;
@@ -122,7 +123,22 @@ fn dependencies_are_free_published_and_few_in_kind() {
 
 #[test]
 fn the_tests_of_one_layer_reuse_the_dependencies_of_the_workspace() {
-    report(&dependencies::check_features());
+    report(&builds::check_features_of_tests());
+}
+
+#[test]
+fn the_tests_reuse_everything_that_the_demo_has_compiled() {
+    report(&builds::check_features_of_demo());
+}
+
+#[test]
+fn a_release_build_has_no_test_hooks() {
+    report(&builds::check_release());
+}
+
+#[test]
+fn a_plain_cargo_test_covers_every_crate_of_the_product() {
+    report(&builds::check_default_members());
 }
 
 #[test]

@@ -17,7 +17,7 @@ fn program(name: &str) -> PathBuf {
     let this = std::env::current_exe().unwrap();
     let build = this.ancestors().nth(2).unwrap();
     let path = build.join("examples").join(format!("{name}{}", std::env::consts::EXE_SUFFIX));
-    assert!(path.is_file(), "no {}: build all with `cargo test --workspace`", path.display());
+    assert!(path.is_file(), "no {}: build it with `tests/cluster.sh --no-run`", path.display());
     path
 }
 

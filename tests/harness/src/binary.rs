@@ -1,4 +1,4 @@
-//! Finds the programs of this workspace that `cargo test --workspace` built beside the tests, so
+//! Finds the programs of this workspace that `tests/cluster.sh` built beside the tests, so
 //! that tests of real processes run what was just compiled. It never builds anything.
 
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ pub fn path(name: &str) -> PathBuf {
     let found = this.ancestors().skip(1).take(2).find_map(|dir| program_in(dir, name));
     assert!(
         found.is_some(),
-        "no program `{name}` beside {}: build all with `cargo test --workspace`",
+        "no program `{name}` beside {}: build all with `tests/cluster.sh --no-run`",
         this.display()
     );
     found.unwrap_or_default()
@@ -32,7 +32,7 @@ pub fn sim_command() -> String {
 fn profile_of(program: &Path) -> Option<String> {
     let mut folders = program.parent()?.iter().rev();
     let name = folders.find(|folder| *folder != "deps")?.to_str()?;
-    ["sim", "sim-lto"].contains(&name).then(|| name.to_owned())
+    ["cluster", "sim", "sim-lto"].contains(&name).then(|| name.to_owned())
 }
 
 fn program_in(dir: &Path, name: &str) -> Option<PathBuf> {
@@ -48,6 +48,7 @@ mod tests {
     fn a_replay_uses_the_profile_of_the_failed_run() {
         let of = |path: &str| profile_of(Path::new(path));
         assert_eq!((of("target/debug/sim"), of("target/debug/deps/simulation-01")), (None, None));
+        assert_eq!(of("target/cluster/deps/simulation-01").as_deref(), Some("cluster"));
         assert_eq!(of("target/sim/sim").as_deref(), Some("sim"));
         assert_eq!(of("target/sim-lto/deps/simulation-01").as_deref(), Some("sim-lto"));
     }

@@ -9,7 +9,7 @@ import { dirname, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-export const PROGRAM = resolve(process.env.WAYMARK ?? '../../target/debug/waymark');
+export const PROGRAM = resolve(process.env.WAYMARK ?? '../../target/cluster/waymark');
 export const PATIENCE_MS = Number(process.env.WAYMARK_PATIENCE_MS ?? 60000);
 
 /** @type {Set<number>} */
