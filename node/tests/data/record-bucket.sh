@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# record-bucket.sh PROGRAM: lets a released program write a data directory with bundles and a backup in a folder bucket, and packs both as
-# with-bucket/VERSION.tar.gz. node/tests/e2e/earlier_buckets.rs reads and restores each of them, and expects what is written here.
+# record-bucket.sh PROGRAM [DIRECTORY]: lets a released program write a data directory with bundles and a backup in a folder bucket,
+# and packs both as with-bucket/VERSION.tar.gz, in DIRECTORY or beside this script.
+# node/tests/e2e/earlier_buckets.rs reads and restores each of them, and expects what is written here.
 set -euo pipefail
 program=$(realpath "$1")
 version=$("$program" --version | cut -d' ' -f2)
-archive=$(realpath "$(dirname "$0")")/with-bucket/$version.tar.gz
+archive=$(realpath "${2:-$(dirname "$0")}")/with-bucket/$version.tar.gz
 folder=$(mktemp -d)
 trap 'kill -9 "${node:-}" 2>/dev/null || true; rm -rf "$folder"' EXIT
 cd "$folder"

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# record.sh PROGRAM: lets a released program write a small data directory, and packs it beside this script as VERSION.tar.gz.
+# record.sh PROGRAM [DIRECTORY]: lets a released program write a small data directory, and packs it as VERSION.tar.gz, in
+# DIRECTORY or beside this script.
 # node/tests/e2e/earlier_releases.rs opens each of them, and expects what is written here. Run it once for each release.
 set -euo pipefail
 program=$(realpath "$1")
 version=$("$program" --version | cut -d' ' -f2)
-archive=$(realpath "$(dirname "$0")")/$version.tar.gz
+archive=$(realpath "${2:-$(dirname "$0")}")/$version.tar.gz
 folder=$(mktemp -d)
 trap 'kill -9 "${node:-}" 2>/dev/null || true; rm -rf "$folder"' EXIT
 cd "$folder"

@@ -5,10 +5,15 @@ use std::path::Path;
 use std::process::Command;
 
 use rustix::process::Signal;
+use tempfile::TempDir;
 use waymark_client::{Client, ProducerRecord};
 
+use crate::cluster::Program;
 use crate::delivery_log::Ledger;
+use crate::resources::Turn;
 use crate::single_node::SingleNode;
+
+pub(crate) const ARCHIVE_OF_THIS_BUILD: &str = concat!(env!("CARGO_PKG_VERSION"), ".tar.gz");
 
 /// Asserts that the node has what `record.sh` wrote, and `more` behind it in partition 1.
 async fn assert_whole(node: &SingleNode, client: &Client, more: &[&str]) {
@@ -58,4 +63,22 @@ async fn the_data_directory_of_every_release_opens_whole() {
         println!("{}", archive.display());
         opens_whole(&archive).await;
     }
+}
+
+/// Runs a script of `node/tests/data` with this build, and returns the directory of its archive.
+pub(crate) fn record_this_build(script: &str) -> TempDir {
+    let _turn = Turn::wait();
+    let directory = TempDir::new().unwrap();
+    let mut record =
+        Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(script));
+    let output = record.arg(Program::Current.path()).arg(directory.path()).output().unwrap();
+    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+    directory
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "uses fixed ports; runs in .ci/run all"]
+async fn the_script_that_records_a_release_works_with_this_build() {
+    let directory = record_this_build("record.sh");
+    opens_whole(&directory.path().join(ARCHIVE_OF_THIS_BUILD)).await;
 }
