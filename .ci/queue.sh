@@ -12,6 +12,7 @@ list_slow_checks() {
     if has_part clients; then grep -v '^rest::' <<<"$tests"; fi
     if has_part deploy; then echo deploy/checks; fi
     if has_part style; then echo .ci/check-macos; fi
+    if has_part release; then .ci/check-release --list | sed 's|^|release/|'; fi
 }
 
 # enqueue RANK FILTER [REASON]: takes the checks that match and that no earlier line has taken. With a reason they are left out.
@@ -65,7 +66,7 @@ plan_queue() {
 
 # run_slow_checks FILE: sets `had_time`, which is false if the deadline has kept a check from running.
 run_slow_checks() {
-    local rank filter reason list names
+    local rank filter reason list names name
     had_time=true
     list_slow_checks >"$scratch/unplanned"
     plan_queue "$1"
@@ -78,8 +79,9 @@ run_slow_checks() {
         if [ -n "$reason" ]; then leave_out "$filter" ${#names[@]} "$reason" && continue; fi
         case $filter in
             .ci/check-macos) step "$filter" .ci/check-macos ;;
-            deploy/checks) step "$filter" deploy/checks/run.sh "$target/debug/waymark" ;;
+            deploy/checks) step "$filter" deploy/checks/run.sh "$target/cluster/waymark" ;;
             tests/upgrade.sh) step "$filter" tests/upgrade.sh --last "$target/releases" ;;
+            release/) for name in "${names[@]}"; do step "$name" .ci/check-release "${name#release/}"; done ;;
             *) step "$filter" "${IGNORED_TESTS[@]}" --test-threads 2 --exact "${names[@]}" ;;
         esac </dev/null
     done < <(sort --stable --numeric-sort "$scratch/queue")

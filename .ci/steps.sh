@@ -14,7 +14,9 @@ add_row() { printf '%-9s %7s %9s  %s\n' "$@" >>"$scratch/table"; }
 
 count_rows() { grep -c "^$1" "$scratch/table" || true; }
 
-has_failed() { [ "$(count_rows FAILED)" != 0 ]; }
+# has_failed [NAME]: whether that step has failed, or any step.
+# shellcheck disable=SC2120
+has_failed() { [ "$(count_rows "FAILED.*${1:-}")" != 0 ]; }
 
 # step NAME COMMAND…: a check that this machine cannot run prints "skipped: " and the reason. Its step has then not passed.
 step() {

@@ -11,23 +11,24 @@ profile=${1:-dist}
 glibc=2.31
 machine=$(uname -m)
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml | head -n 1)
-tools=target/tools
-out=target/packages
+target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
+tools=$target/tools
+out=$target/packages
 name=waymark-$version-linux-$machine
 
 [ -x "$tools/bin/cargo-zigbuild" ] || python3 -m venv "$tools"
 "$tools/bin/pip" install --quiet ziglang==0.15.1 cargo-zigbuild==0.24.1
 # Without this, the linker takes the symbols of a program that has no debug information.
 export "CARGO_PROFILE_${profile^^}_STRIP=none"
-PATH=$PWD/$tools/bin:$PATH \
+PATH=$tools/bin:$PATH \
     cargo zigbuild --locked --profile "$profile" --package waymark-node --target "$machine-unknown-linux-gnu.$glibc"
 
 rm -rf "$out"
 mkdir -p "$out/tree/usr/bin" "$out/tree/usr/lib/systemd/system" "$out/tree/etc/waymark" "$out/tree/usr/share/doc/waymark" \
     "$out/tree/etc/needrestart/conf.d" "$out/tree/DEBIAN"
 program=$out/tree/usr/bin/waymark
-objcopy --only-keep-debug "target/$machine-unknown-linux-gnu/$profile/waymark" "$out/$name.debug"
-strip --strip-all -o "$program" "target/$machine-unknown-linux-gnu/$profile/waymark"
+objcopy --only-keep-debug "$target/$machine-unknown-linux-gnu/$profile/waymark" "$out/$name.debug"
+strip --strip-all -o "$program" "$target/$machine-unknown-linux-gnu/$profile/waymark"
 (cd "$out" && objcopy --add-gnu-debuglink="$name.debug" tree/usr/bin/waymark)
 
 newest=$(objdump --dynamic-syms "$program" | grep -o 'GLIBC_[0-9.]*' | sort --unique --version-sort | tail -n 1)

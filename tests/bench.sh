@@ -7,8 +7,8 @@
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
 cd "$(dirname "$0")/.."
-[ -n "${BINARY:-}" ] || cargo build --profile dist --locked
-waymark=${BINARY:-$PWD/target/dist/waymark}
+[ -n "${BINARY:-}" ] || cargo build --profile dist --locked --package waymark-node
+waymark=${BINARY:-$(realpath "${CARGO_TARGET_DIR:-target}")/dist/waymark}
 port=${PORT:-7601}; export WAYMARK_BOOTSTRAP=127.0.0.1:$port,127.0.0.1:$((port + 1)),127.0.0.1:$((port + 2))
 say() { echo "waymark ${1:+$1 }$(cat)" | tee -a "$out"; }
 

@@ -33,14 +33,14 @@ try() {
     echo "$program: the demonstration and a development cluster run."
 }
 
-deploy/package.sh release
+deploy/package.sh
 # Into a folder of its own, as whoever runs this.
 in_package() {
     dpkg --root="$folder/package" --force-not-root --force-depends --force-script-chrootless --log=/dev/null "$@"
 }
 mkdir -p "$folder/package/var/lib/dpkg/"{info,updates}
 touch "$folder/package/var/lib/dpkg/status"
-in_package --install target/packages/waymark_*.deb
+in_package --install "${CARGO_TARGET_DIR:-target}"/packages/waymark_*.deb
 try "$folder/package/usr/bin/waymark" 17001 true
 in_package --remove waymark
 
@@ -56,7 +56,7 @@ cat >"$folder/program/Cargo.toml" <<PROGRAM
 name = "program"
 edition = "2024"
 [dependencies]
-waymark-client = { git = "file://$folder/clone", default-features = false }
+waymark-client = { git = "file://$folder/clone" }
 tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 [workspace]
 PROGRAM

@@ -4,10 +4,9 @@
 # upgrade.sh [--last] [FOLDER]: builds those programs in FOLDER, with 5 GB of room. A named folder keeps them, so that the next
 # run is short. With --last, only the upgrade from the last release runs. Needs git, with the history.
 set -eu
-# The commits of 0.1.0 to 0.5.0.
-releases=(4986300 055fb0d3 78b3cfb9 bbc98693 9a8cd0ef)
-if [ "${1:-}" = --last ]; then releases=("${releases[@]: -1}") && shift; fi
 cd "$(dirname "$0")/.."
+mapfile -t releases < <(grep -v '^#' tests/releases.txt | cut -d ' ' -f 1)
+if [ "${1:-}" = --last ]; then releases=("${releases[@]: -1}") && shift; fi
 folder=${1:-$(mktemp -d)}
 [ $# -gt 0 ] || trap 'rm -rf "$folder"' EXIT
 mkdir -p "$folder"
@@ -22,14 +21,14 @@ for release in "${releases[@]}"; do
         cp "$folder/$release/target/debug/waymark" "$program"
         rm -r "${folder:?}/$release"
     fi
-    WAYMARK_RELEASED_PROGRAM=$program cargo test --locked --workspace --test e2e -- --nocapture --ignored one_by_one upgrade::
+    WAYMARK_RELEASED_PROGRAM=$program cargo test --locked --profile cluster --workspace --test e2e -- --nocapture --ignored one_by_one upgrade::
 done
 if [ ${#releases[@]} = 1 ]; then echo "The upgrade from the last release holds." && exit; fi
 
 # Each of these tests has to fail with the first release.
 mended=$(grep -v '^#' tests/mended.txt)
 for test in $mended; do
-    if WAYMARK_TESTED_PROGRAM=$folder/waymark-${releases[0]} cargo test --locked --workspace --test e2e -- --exact "$test"; then
+    if WAYMARK_TESTED_PROGRAM=$folder/waymark-${releases[0]} cargo test --locked --profile cluster --workspace --test e2e -- --exact "$test"; then
         echo "$test holds with the first release, so it shows nothing that was mended" >&2
         exit 1
     fi
