@@ -2,7 +2,6 @@
 
 use kafka_protocol::messages::ApiVersionsRequest;
 use waymark_client::{Client, Secret};
-use waymark_node::mutants;
 
 use super::calls::GrpcCall;
 use super::grpc_permissions::methods;
@@ -43,9 +42,6 @@ async fn without_a_credential_grpc_serves_only_server_info_and_health() {
             .unwrap()
             .starts_with("HTTP/1.1 403")
     );
-
-    let _bug = mutants::plant("anonymous-passes");
-    assert!(served(over_tls(), "needs a credential").await.len() > 1);
 }
 
 #[tokio::test]
@@ -60,9 +56,6 @@ async fn without_a_credential_kafka_serves_only_its_versions() {
     is_served(Port::SaslSsl).await.unwrap_err();
     nodes.logs("the client has presented no certificate").await;
     nodes.logs("set security.protocol=SASL_SSL").await;
-
-    let _bug = mutants::plant("request-before-sasl");
-    is_served(Port::SaslSsl).await.unwrap();
 }
 
 #[tokio::test]

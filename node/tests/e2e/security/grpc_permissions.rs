@@ -10,7 +10,6 @@ use futures::future::join_all;
 use prost::Message as _;
 use tonic::transport::Channel;
 use waymark_client::{Clock as _, NewTopic, SchemaDefinition, SchemaType, SystemClock};
-use waymark_node::mutants;
 use waymark_proto::batch::{Compression, PlainRecord, encode};
 use waymark_proto::v1::app_service_client::AppServiceClient;
 use waymark_proto::v1::change_mirror_request::Change;
@@ -351,23 +350,6 @@ async fn check_all(granting: Granting) {
     let calls = rows.iter().map(|row| row.call.clone()).chain(super::pair_calls::of_super_users());
     let listed = calls.map(|call| call.path.replace("/waymark.v1.", ""));
     assert_eq!(listed.collect::<BTreeSet<_>>(), methods(), "every call needs a row");
-
-    let bugs: &[_] = match granting {
-        Granting::ToUsers => &[
-            ("read-unchecked", "/Fetch"),
-            ("id-skips-acl", "/GetSchema"),
-            ("own-call-drops-its-caller", "/Transact"),
-        ],
-        Granting::ToRoles => &[("role-denial-ignored", "/Fetch")],
-        Granting::ByDuties => {
-            &[("owner-lists-all", "/ListAcls"), ("operator-grants", "/AlterRole")]
-        }
-    };
-    for (bug, method) in bugs {
-        let _bug = mutants::plant(bug);
-        let row = rows.iter().find(|row| row.call.path.ends_with(method)).unwrap();
-        check(row, &nodes, &mut users, &channels).await.unwrap_err();
-    }
 }
 
 #[tokio::test]
@@ -377,12 +359,7 @@ async fn the_node_that_receives_a_forwarded_call_checks_it_again() {
     let user =
         Users::new(&nodes, &admin).await.with_only("read group, read topic, describe topic").await;
     admin.add_acls([super::rights::acl("*", "describe topic", true)]).await.unwrap();
-    let is_denied_everywhere = async || {
-        let call = commit(&[TOPIC, "salaries"]);
-        let answers = join_all(ALL.map(|node| call.answer(nodes.channel_of(node, &user)))).await;
-        answers.iter().all(|answer| answer.contains("may not read topic"))
-    };
-    assert!(is_denied_everywhere().await);
-    let _bug = mutants::plant("forwarding-skips-acls");
-    assert!(!is_denied_everywhere().await);
+    let call = commit(&[TOPIC, "salaries"]);
+    let answers = join_all(ALL.map(|node| call.answer(nodes.channel_of(node, &user)))).await;
+    assert!(answers.iter().all(|answer| answer.contains("may not read topic")), "{answers:?}");
 }

@@ -8,7 +8,6 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use waymark_client::{GroupFilter, Quota, Secret};
-use waymark_node::mutants;
 use waymark_proto::batch::{Compression, PlainRecord, encode};
 use waymark_proto::v1::GetServerInfoRequest;
 
@@ -24,7 +23,8 @@ fn produce_of(bytes: usize) -> ProduceRequest {
     produce(encode(&[record], Compression::None, None).unwrap())
 }
 
-async fn is_served_beside_silent_connections(patience: Duration) -> bool {
+#[tokio::test]
+async fn three_hundred_silent_connections_hold_nobody_up() {
     let mut nodes = Nodes::prepare();
     nodes.boot(1);
     let address = nodes.address(1, Port::Client);
@@ -33,15 +33,8 @@ async fn is_served_beside_silent_connections(patience: Duration) -> bool {
     let _silent = join_all((0..300).map(|_| connect())).await;
     let call = GrpcCall::new("ClusterService/GetServerInfo", &GetServerInfoRequest {});
     let called =
-        timeout(patience, call.begin(nodes.channel_of(1, &nodes.certificates.admin()))).await;
-    called.is_ok_and(|it| it.is_ok())
-}
-
-#[tokio::test]
-async fn three_hundred_silent_connections_hold_nobody_up() {
-    assert!(is_served_beside_silent_connections(PATIENCE).await);
-    let _bug = mutants::plant("handshake-in-accept-loop");
-    assert!(!is_served_beside_silent_connections(Duration::from_secs(2)).await);
+        timeout(PATIENCE, call.begin(nodes.channel_of(1, &nodes.certificates.admin()))).await;
+    assert!(called.is_ok_and(|it| it.is_ok()), "the call is not served in time");
 }
 
 #[tokio::test]

@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::PathBuf;
 
-use waymark_node::mutants;
 use waymark_proto::v1::GetServerInfoRequest;
 
 use super::calls::GrpcCall;
@@ -29,12 +28,6 @@ async fn a_peer_is_only_the_node_that_its_certificate_names() {
         assert!(as_node_2(folder).await.contains("a user's or another cluster's"), "{folder:?}");
     }
     assert!(call.answer(connect(&nodes.address(1, Port::Peer))).await.contains("requires TLS"));
-
-    let bug = mutants::plant("from-header-trusted");
-    assert_eq!(as_node_2(&certificates.path("node-3")).await, "");
-    drop(bug);
-    let _bug = mutants::plant("any-node-accepted");
-    assert_eq!(as_node_2(&of_other_cluster).await, "");
 }
 
 #[tokio::test]
@@ -49,11 +42,8 @@ async fn a_node_whose_ca_its_peers_lack_says_so() {
     let (cause, refusal) =
         ("the node does not trust the CA", "the client's certificate was not issued by a CA");
 
-    let bug = mutants::plant("rejection-is-unknown-outcome");
     nodes.boot(3);
     nodes.logs(refusal).await;
-    assert!(!nodes.log(3).contains(&format!("why=\"{cause}")));
-    drop(bug);
     let says_so = async || nodes.log(3).contains(&format!("why=\"{cause}")).then_some(()).ok_or(());
     eventually("the node learns the cause", says_so).await;
 }

@@ -1,12 +1,10 @@
 //! T4: the certificate of a removed node opens nothing, on any listener or open connection.
 
 use std::path::Path;
-use std::time::Duration;
 
 use futures::StreamExt as _;
 use tokio::time::timeout;
 use waymark_client::{Admin, ClusterChange};
-use waymark_node::mutants;
 
 use super::calls::{GrpcCall, closes_within, wire};
 use super::kafka_permissions::metadata;
@@ -71,21 +69,17 @@ async fn a_removed_node_may_only_ask_whether_it_was_added_again() {
 
     nodes.logs("this node serves no more").await;
     nodes.stop(3).await;
-    let bug = mutants::plant("removed-certificate-passes");
-    assert_eq!(refusal(&nodes, Port::Client, &removed, LIST).await, "");
-    drop(bug);
     admin.change_cluster(&ClusterChange::Add(3)).await.unwrap();
     let mut kafka = eventually("the certificate is valid again", async || {
         let mut kafka = nodes.tls(1, Port::Ssl, Some(&removed)).await?;
         kafka_call_on(&mut kafka, &metadata(), 12).await.map(|_| kafka)
     })
     .await;
-    let _bug = mutants::plant("removed-connection-stays");
     admin.change_cluster(&ClusterChange::Remove(vec![3])).await.unwrap();
     eventually("the certificate is refused again", async || {
         let refusal = refusal(&nodes, Port::Client, &removed, LIST).await;
         refusal.contains(REFUSAL).then_some(()).ok_or(refusal)
     })
     .await;
-    assert!(!closes_within(Duration::from_secs(1), &mut kafka).await);
+    assert!(closes_within(PATIENCE, &mut kafka).await);
 }

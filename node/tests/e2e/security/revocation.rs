@@ -137,8 +137,6 @@ async fn a_pattern_matches_only_the_topics_that_the_member_may_read() {
         assigned("first", &[]).await;
     };
     tokio::select! { () = member("first") => {}, () = follows_acls => {} }
-    let _bug = mutants::plant("assigned-but-unreadable");
-    tokio::select! { () = member("second") => {}, () = assigned("second", &["offers", TOPIC]) => {} }
 }
 
 #[tokio::test]

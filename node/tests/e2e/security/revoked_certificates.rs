@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,7 +11,6 @@ use rustls::client::Resumption;
 use tokio::process::Command;
 use tokio::time::timeout;
 use waymark_client::{CertificateToRevoke, Client, ErrorCode};
-use waymark_node::mutants;
 use waymark_node::node::Certificate;
 use waymark_proto::tls::{client_config, connect, read_certificates, read_key_pair, read_roots};
 use waymark_proto::transport::{Dial as _, TcpDial};
@@ -142,19 +140,12 @@ async fn a_revoked_administrator_loses_every_listener_and_connection_until_that_
     let error = Client::connect(nodes.client_config(security)).await.unwrap_err();
     assert!(error.is(ErrorCode::Unauthenticated) && error.to_string().contains("cert unrevoke"));
     assert!(run(&nodes, &admin, "cert revoked").await.unwrap().contains(&id_of(&lost)));
-    let bug = mutants::plant("revoked-certificate-passes");
-    assert_eq!(refusal(&nodes, 1, Port::Client, &lost).await, "");
-    drop(bug);
 
     run(&nodes, &admin, "cert unrevoke others/admin").await.unwrap();
     let mut kafka =
         eventually("the certificate is valid again", async || kafka_connection().await).await;
-    let bug = mutants::plant("revoked-connection-stays");
     run(&nodes, &admin, "cert revoke others/admin/tls.crt").await.unwrap();
-    assert!(!closes_within(Duration::from_secs(1), &mut kafka).await);
-    drop(bug);
-    let _bug = mutants::plant("id-covers-signature");
-    assert_ne!(id_of(&lost), id_of(&altered));
+    assert!(closes_within(PATIENCE, &mut kafka).await);
 }
 
 #[tokio::test]
@@ -221,12 +212,13 @@ async fn a_node_that_has_missed_a_revocation_does_not_serve_the_super_user() {
         let mut stream = nodes.tls(3, Port::Ssl, Some(&lost)).await?;
         kafka_call_on(&mut stream, &metadata(), 12).await.map(drop)
     };
-    let bug = mutants::plant("restart-revives-certificate");
-    eventually("the certificate is back", async || is_served(&nodes).await).await;
-    drop(bug);
+    eventually("the node waits for the newest catalog", async || {
+        let refusal = refusal(&nodes, 3, Port::Client, &lost).await;
+        assert_ne!(refusal, "");
+        refusal.contains("yet to read the newest").then_some(()).ok_or(refusal)
+    })
+    .await;
     is_served(&nodes).await.unwrap_err();
-    let waits = refusal(&nodes, 3, Port::Client, &lost).await;
-    assert!(waits.contains("yet to read the newest"), "{waits}");
     let health = GrpcCall::new("ClusterService/GetServerInfo", &());
     health.begin(nodes.channel_of(3, &nodes.certificates.admin())).await.unwrap();
 

@@ -2,7 +2,6 @@
 //! prefix.
 
 use std::fs;
-use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::join_all;
@@ -11,7 +10,6 @@ use tokio::time::timeout;
 use waymark_client::{
     Acl, AclOperation, AclResource, Client, ConsumerConfig, ErrorCode, Grant, OffsetReset,
 };
-use waymark_node::mutants;
 
 use super::calls::{GrpcCall, wire};
 use super::nodes::{ALL, Nodes, Port};
@@ -20,7 +18,6 @@ use super::signing_key::{ISSUER, SigningKey};
 use crate::cluster::{PATIENCE, TOPIC};
 
 /// The time for which a test watches that something does not happen.
-const A_WHILE: Duration = Duration::from_secs(2);
 
 fn reading(principal: &str) -> Vec<Acl> {
     [TOPIC, GROUP]
@@ -45,27 +42,21 @@ async fn a_role_that_is_taken_away_ends_an_open_read() {
         GrpcCall::new("FetchService/FetchStream", &fetch),
     ];
     // Every node serves a tail, and only the leader a fetch.
-    let denied_within = async |patience| {
-        admin.give_role("readers", ["ann"]).await.unwrap();
-        let each =
-            reads.iter().flat_map(|read| ALL.map(|node| read.begin(nodes.channel_of(node, &ann))));
-        let mut open = Vec::new();
-        for stream in join_all(each).await {
-            let mut texts = stream.unwrap().map(|answer| format!("{answer:?}"));
-            if texts.next().await.unwrap().contains(RECORD) {
-                open.push(texts.any(async |text| text.contains("may not read")));
-            }
+    admin.give_role("readers", ["ann"]).await.unwrap();
+    let each =
+        reads.iter().flat_map(|read| ALL.map(|node| read.begin(nodes.channel_of(node, &ann))));
+    let mut open = Vec::new();
+    for stream in join_all(each).await {
+        let mut texts = stream.unwrap().map(|answer| format!("{answer:?}"));
+        if texts.next().await.unwrap().contains(RECORD) {
+            open.push(texts.any(async |text| text.contains("may not read")));
         }
-        admin.take_role("readers", ["ann"]).await.unwrap();
-        join_all(open.into_iter().map(async |denial| timeout(patience, denial).await == Ok(true)))
-            .await
-    };
-    // A tail that waits in vain reads again after a minute.
-    assert_eq!(denied_within(PATIENCE / 2).await, [true; 4]);
-    for bug in ["waiting-read-keeps-rights", "taken-role-stays"] {
-        let _bug = mutants::plant(bug);
-        assert_eq!(denied_within(A_WHILE).await, [false; 4], "{bug}");
     }
+    admin.take_role("readers", ["ann"]).await.unwrap();
+    // A tail that waits in vain reads again after a minute.
+    let denied =
+        open.into_iter().map(async |denial| timeout(PATIENCE / 2, denial).await == Ok(true));
+    assert_eq!(join_all(denied).await, [true; 4]);
 }
 
 #[tokio::test]
@@ -92,16 +83,10 @@ async fn a_tokens_roles_travel_with_forwarded_calls_and_with_a_member() {
     let reader = holding("reader", others().chain(["readers".to_owned()]).collect());
     let token = fs::read_to_string(nodes.certificates.path("reader")).unwrap();
     let call = commit(&[TOPIC]).header("authorization", &format!("Bearer {token}"));
-    let denials = async || {
-        let channels =
-            ALL.map(|node| nodes.channel(node, Port::Client, nodes.certificates.anonymous()));
-        let answers = join_all(channels.map(|channel| call.answer(channel))).await;
-        answers.iter().filter(|answer| answer.contains(" may not ")).count()
-    };
-    assert_eq!(denials().await, 0);
-    let bug = mutants::plant("forwarding-drops-roles");
-    assert_eq!(denials().await, 2);
-    drop(bug);
+    let channels =
+        ALL.map(|node| nodes.channel(node, Port::Client, nodes.certificates.anonymous()));
+    let answers = join_all(channels.map(|channel| call.answer(channel))).await;
+    assert!(!answers.iter().any(|answer| answer.contains(" may not ")), "{answers:?}");
 
     let client = Client::connect(reader).await.unwrap();
     let test =

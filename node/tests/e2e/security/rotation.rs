@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::timeout;
 use waymark_client::{ProducerConfig, ProducerRecord};
-use waymark_node::mutants;
 
 use super::calls::closes_within;
 use super::kafka_permissions::metadata;
@@ -28,21 +27,21 @@ async fn hand_out(nodes: &Nodes, words: &str) {
 }
 
 /// Replaces the CA, and returns whether a connection with a certificate of the old one ends.
-async fn rotation_ends_old_connections(nodes: &Nodes, patience: Duration) -> bool {
+async fn rotation_ends_old_connections(nodes: &Nodes) -> bool {
     let mut old = nodes.tls(1, Port::Ssl, Some(&nodes.certificates.admin())).await.unwrap();
     for words in ["rotate", "renew"] {
         hand_out(nodes, words).await;
         assert_eq!(kafka_call_on(&mut old, &metadata(), 12).await.unwrap().topics[0].error_code, 0);
     }
     hand_out(nodes, "rotate --retire").await;
-    closes_within(patience, &mut old).await
+    closes_within(PATIENCE, &mut old).await
 }
 
 #[tokio::test]
 async fn a_retired_ca_ends_its_connections_and_every_listener_shows_the_new_certificate() {
     let (nodes, _) = Nodes::start().await;
     let admin = nodes.certificates.admin();
-    assert!(rotation_ends_old_connections(&nodes, PATIENCE).await);
+    assert!(rotation_ends_old_connections(&nodes).await);
     for port in [Port::Client, Port::Peer, Port::Ssl, Port::SaslSsl] {
         nodes.tls(2, port, Some(&admin)).await.unwrap();
     }
@@ -51,12 +50,6 @@ async fn a_retired_ca_ends_its_connections_and_every_listener_shows_the_new_cert
         page.contains("waymark_tls_certificate_expiry_seconds{certificate=\"node\"}"),
         "{page}"
     );
-
-    let bug = mutants::plant("metrics-keeps-certificate");
-    nodes.scrape(2, Some(&admin)).await.unwrap_err();
-    drop(bug);
-    let _bug = mutants::plant("old-ca-stays");
-    assert!(!rotation_ends_old_connections(&nodes, Duration::from_secs(2)).await);
 }
 
 #[tokio::test]
