@@ -17,7 +17,6 @@ use tonic::body::Body;
 use tonic::service::Routes;
 use tower::layer::layer_fn;
 use tower::util::MapRequestLayer;
-use waymark_node_base::mutants;
 use waymark_node_budget::{Budget, HttpConnection, HttpParts, HttpRoutes, Socket};
 use waymark_node_grpc::{ClientPolicy, CountRequests, GrpcSocket};
 use waymark_proto::transport::{Accept, Purpose, TlsPeer, server};
@@ -46,8 +45,10 @@ impl Arrivals {
             async move { Ok(AbortOnDropHandle::new(task).await.ok().flatten()) }
         });
         // The budget bounds the connections, and so their handshakes.
-        let at_once = if mutants::planted!("handshake-in-accept-loop") { 1 } else { usize::MAX };
-        handshakes.try_buffer_unordered(at_once).try_filter_map(|socket| ready(Ok(socket))).boxed()
+        handshakes
+            .try_buffer_unordered(usize::MAX)
+            .try_filter_map(|socket| ready(Ok(socket)))
+            .boxed()
     }
 }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use waymark_node_base::mutants;
 use waymark_node_broker::BrokerOptions;
 use waymark_node_broker::access::KeySource;
 use waymark_node_budget::{Budget, Connections};
@@ -63,7 +62,7 @@ pub(super) fn token_keys(
 /// Returns the note of a node that other machines can reach without TLS or without ACLs.
 pub(super) fn openness(config: &Config) -> Option<Note> {
     let gaps = config.unprotected();
-    (!gaps.is_empty() && !mutants::planted!("open-listener-unreported")).then(|| Note {
+    (!gaps.is_empty()).then(|| Note {
         subject: format!("security of node {}", config.node.id),
         message: format!(
             "it is open: {}. docs/security.md shows how to secure it",

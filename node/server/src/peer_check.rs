@@ -9,7 +9,6 @@ use http::{Request, Response};
 use tonic::Status;
 use tonic::body::Body;
 use tower::Service;
-use waymark_node_base::mutants;
 use waymark_node_consensus::FROM_HEADER;
 use waymark_node_grpc::whole_call;
 use waymark_proto::failure::{Failure, FailureCode, REMOVED_NODE};
@@ -50,9 +49,7 @@ fn check(tls: Option<&TlsPeer>, request: &Request<Body>, requires_tls: bool) -> 
         return Ok(());
     };
     let claimed = claimed.to_str().ok().and_then(|text| text.parse().ok()).map(NodeId);
-    if claimed.is_some_and(|node| peer.nodes.contains(&node) || peer.removed.contains(&node))
-        || mutants::planted!("from-header-trusted")
-    {
+    if claimed.is_some_and(|node| peer.nodes.contains(&node) || peer.removed.contains(&node)) {
         return Ok(());
     }
     Err(Status::unauthenticated("the certificate is another node's: give each node its own"))

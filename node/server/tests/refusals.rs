@@ -15,7 +15,6 @@ use futures::{FutureExt, StreamExt, stream};
 use prost::Message;
 use tokio::time::{sleep, timeout};
 use waymark_node_base::compute::Compute;
-use waymark_node_base::mutants;
 use waymark_node_config::Config;
 use waymark_node_consensus::env::{Env, Random, SystemClock};
 use waymark_node_server::{Listeners, NodeError, RunningNode};
@@ -197,12 +196,6 @@ fn a_node_whose_journal_was_emptied_does_not_run_on_under_its_old_replica_ids() 
     let (text, unchanged) = without_journal();
     names(&text, &["\"journal\"", "voted and acknowledged", "never an older copy", "replaced"]);
     assert!(unchanged);
-}
-
-#[test]
-fn a_node_that_recreates_a_lost_journal_is_caught() {
-    let _bug = mutants::plant("lost-journal-is-recreated");
-    assert_eq!(without_journal(), (String::new(), false), "it runs, and has a new journal");
 }
 
 #[test]

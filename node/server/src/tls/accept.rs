@@ -15,7 +15,6 @@ use tokio::io::AsyncBufReadExt as _;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tokio_rustls::TlsAcceptor;
-use waymark_node_base::mutants;
 use waymark_node_consensus::Directory;
 use waymark_proto::tls::{HTTP2, Side, TlsError, buffered, provider};
 use waymark_proto::transport::{Accept, BoxedIo, Connecting, TlsPeer};
@@ -88,10 +87,7 @@ impl Acceptor {
             (Some(_), _) => return Ok(BoxedIo::new(stream, remote)),
         }
         let mut sets = self.tls.sets.subscribe();
-        let mut set = Arc::clone(&sets.borrow_and_update());
-        if self.port == Port::Metrics && mutants::planted!("metrics-keeps-certificate") {
-            set = Arc::clone(&self.tls.first);
-        }
+        let set = Arc::clone(&sets.borrow_and_update());
         let accepting = TlsAcceptor::from(Arc::new(self.config(&set)?)).accept(stream);
         let accepted = match self.port {
             Port::Peer => accepting.await,

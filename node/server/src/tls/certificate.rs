@@ -4,7 +4,6 @@
 use std::net::IpAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use waymark_node_base::mutants;
 use waymark_node_config::CertificateName;
 use waymark_proto::ids::NodeId;
 use waymark_proto::tls::{CertificateFlaw, CertificateId};
@@ -110,10 +109,8 @@ impl Certificate {
         }
         let common_name =
             parsed.subject().iter_common_name().last().and_then(|it| it.as_str().ok());
-        let is_whole = mutants::planted!("id-covers-signature");
-        let signed = if is_whole { der } else { parsed.tbs_certificate.as_ref() };
         Some(Self {
-            id: CertificateId::of_signed_part(signed),
+            id: CertificateId::of_signed_part(parsed.tbs_certificate.as_ref()),
             subject: distinguished(parsed.subject()),
             issuer: distinguished(parsed.issuer()),
             common_name: common_name.map(str::to_owned),
@@ -137,8 +134,7 @@ impl Certificate {
 
     /// Returns the nodes of one cluster that the certificate names.
     pub(super) fn nodes_of(&self, cluster: &str) -> Vec<NodeId> {
-        let is_ours = |of: &str| of == cluster || mutants::planted!("any-node-accepted");
-        self.named_nodes().filter(|(of, _)| is_ours(of)).map(|(_, node)| node).collect()
+        self.named_nodes().filter(|(of, _)| *of == cluster).map(|(_, node)| node).collect()
     }
 
     /// Returns the user that the certificate names.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use rustls::CertificateError;
-use waymark_node_base::mutants;
 use waymark_node_config::TlsUse;
 use waymark_proto::ids::NodeId;
 use waymark_proto::tls::{CertificateId, TlsError, connect};
@@ -58,9 +57,6 @@ impl PeerDial {
         let mut sets = self.tls.sets.subscribe();
         let (set, remote) = (Arc::clone(&sets.borrow_and_update()), stream.remote());
         let mut config = Arc::clone(&set.dialling);
-        if mutants::planted!("rejection-is-unknown-outcome") {
-            Arc::make_mut(&mut config).alpn_protocols.clear();
-        }
         if self.node.is_none() {
             let verifier = Arc::new(SeedVerifier(Arc::clone(&set)));
             Arc::make_mut(&mut config).dangerous().set_certificate_verifier(verifier);

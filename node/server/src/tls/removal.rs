@@ -1,7 +1,6 @@
 //! Cuts the connection of a node's certificate when that node is removed, or may return. The next
 //! handshake then gives the holder its new identity.
 
-use waymark_node_base::mutants;
 use waymark_node_consensus::Directory;
 use waymark_proto::ids::NodeId;
 use waymark_proto::transport::{BoxedIo, TlsPeer};
@@ -16,17 +15,9 @@ pub(super) fn of_nodes(
     directory: Directory,
 ) -> (BoxedIo, TlsPeer) {
     let is_removed = directory.are_shut_out(&nodes);
-    let peer = if is_removed && !mutants::planted!("removed-certificate-passes") {
-        TlsPeer::removed(nodes.clone())
-    } else {
-        TlsPeer::nodes(nodes.clone())
-    };
-    let change = async move {
-        directory.until_shut_out_is(&nodes, !is_removed).await;
-        if mutants::planted!("removed-connection-stays") {
-            std::future::pending::<()>().await;
-        }
-    };
+    let peer =
+        if is_removed { TlsPeer::removed(nodes.clone()) } else { TlsPeer::nodes(nodes.clone()) };
+    let change = async move { directory.until_shut_out_is(&nodes, !is_removed).await };
     let remote = stream.remote();
     (BoxedIo::new(CutStream::new(stream, change, || false), remote), peer)
 }

@@ -8,7 +8,6 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use tokio::sync::watch;
-use waymark_node_base::mutants;
 use waymark_proto::tls::CertificateId;
 use waymark_proto::transport::Io;
 
@@ -21,13 +20,13 @@ pub(crate) struct RevokedIds(pub(crate) watch::Sender<BTreeSet<CertificateId>>);
 
 impl RevokedIds {
     pub(super) fn contains(&self, id: CertificateId) -> bool {
-        self.0.borrow().contains(&id) && !mutants::planted!("revoked-certificate-passes")
+        self.0.borrow().contains(&id)
     }
 
     /// Wraps a stream whose other end has presented this certificate.
     pub(super) fn until_revoked<S: Io>(&self, id: CertificateId, stream: S) -> impl Io + use<S> {
         let (ids, mut changes) = (self.clone(), self.0.subscribe());
-        let is_revoked = move || ids.contains(id) && !mutants::planted!("revoked-connection-stays");
+        let is_revoked = move || ids.contains(id);
         let has_happened = is_revoked.clone();
         let revoked = async move { while !is_revoked() && changes.changed().await.is_ok() {} };
         CutStream::new(stream, revoked, has_happened)

@@ -12,7 +12,6 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::timeout;
-use waymark_node_base::mutants;
 use waymark_proto::transport::Io;
 
 use super::certificate::Certificate;
@@ -42,8 +41,7 @@ impl<S> WhileTrusted<S> {
                     timeout(Duration::from_secs(left.cast_unsigned() + 1), sets.changed()).await;
                 let set = Arc::clone(&sets.borrow_and_update());
                 let verifier = if is_node { &set.of_nodes } else { &set.of_clients };
-                let is_trusted =
-                    verify(verifier.as_ref(), &chain).is_ok() || mutants::planted!("old-ca-stays");
+                let is_trusted = verify(verifier.as_ref(), &chain).is_ok();
                 // The sets end with the node.
                 if !is_trusted || matches!(changed, Ok(Err(_))) {
                     return;
