@@ -4,7 +4,6 @@
 use http::request::Parts;
 use http::{Method, StatusCode, header};
 use tonic::Code;
-use waymark_node_base::mutants;
 
 use super::answers::HttpError;
 
@@ -33,7 +32,7 @@ const ROUTES: [(&str, Route); 7] = [
 
 pub(super) fn route_of(head: &Parts) -> Result<Route, HttpError> {
     let refused = |status, code, why: &str| Err(HttpError::new(status, code, why));
-    if head.headers.contains_key(header::ORIGIN) && !mutants::planted!("origin-passes") {
+    if head.headers.contains_key(header::ORIGIN) {
         let why = "web pages may not call this listener: call it from a server";
         return refused(StatusCode::FORBIDDEN, Code::PermissionDenied, why);
     }
@@ -86,9 +85,7 @@ mod tests {
             assert_eq!(status("GET", path, &[JSON]), StatusCode::METHOD_NOT_ALLOWED);
             let form = ("content-type", "text/plain");
             assert_eq!(status("POST", path, &[form]), StatusCode::UNSUPPORTED_MEDIA_TYPE);
-            mutants::holds_unless("origin-passes", || {
-                status("POST", path, &[JSON, ("origin", "null")]) == StatusCode::FORBIDDEN
-            });
+            assert_eq!(status("POST", path, &[JSON, ("origin", "null")]), StatusCode::FORBIDDEN);
         }
     }
 

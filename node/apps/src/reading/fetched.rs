@@ -4,7 +4,6 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_node_budget::Lease;
 use waymark_node_grpc::unreadable;
 use waymark_proto::batch::{BadBatch, BatchRecords, RawRecord};
@@ -163,9 +162,7 @@ impl FetchedRecords {
         let Some(first) = self.partitions.front_mut() else { return Ok(()) };
         let records = BatchRecords::split_from(&mut first.batches, !first.is_verified)?;
         let total = self.stored_bytes + records.decompressed_bytes();
-        let has_memory = total <= self.lease.bytes()
-            || mutants::planted!("decoding-takes-no-lease")
-            || self.lease.try_resize(total);
+        let has_memory = total <= self.lease.bytes() || self.lease.try_resize(total);
         if !has_memory {
             return Err(TakeEnd::NoMemory(records.decompressed_bytes()));
         }
@@ -208,15 +205,12 @@ mod tests {
 
     #[tokio::test]
     async fn stalled_readers_keep_no_more_decoded_records_than_the_budget_has() {
-        mutants::holds_unless("decoding-takes-no-lease", || {
-            let account = Account::detached();
-            let mut stalled = Vec::from_iter(
-                (0..10).map(|_| fetched(account.lease(Pool::Responses), 1 << 20, 0)),
-            );
-            let decoded = stalled.iter_mut().map(|reader| take(reader, &mut 0, 1).0);
-            // The lane has 40 MiB.
-            decoded.sum::<usize>() == 3
-        });
+        let account = Account::detached();
+        let mut stalled =
+            Vec::from_iter((0..10).map(|_| fetched(account.lease(Pool::Responses), 1 << 20, 0)));
+        let decoded = stalled.iter_mut().map(|reader| take(reader, &mut 0, 1).0);
+        // The lane has 40 MiB.
+        assert_eq!(decoded.sum::<usize>(), 3);
     }
 
     #[tokio::test]

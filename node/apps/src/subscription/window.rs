@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 
 use crate::delivery_stream::MOST_IN_WINDOW;
 
@@ -34,9 +33,6 @@ impl DeliveryWindow {
         if self.fixed > 0 {
             return self.fixed;
         }
-        if mutants::planted!("slow-reader-gets-the-full-window") {
-            return MOST_IN_WINDOW;
-        }
         let now = Instant::now();
         let old = self.acknowledged.partition_point(|time| *time + SPAN <= now);
         (self.acknowledged.len() - old).max(1)
@@ -56,7 +52,7 @@ mod tests {
         window.note_acknowledged(3);
         assert_eq!(window.size(), MOST_IN_WINDOW);
         tokio::time::advance(SPAN / 2).await;
-        mutants::holds_unless("slow-reader-gets-the-full-window", || window.size() == 3);
+        assert_eq!(window.size(), 3);
         assert_eq!(DeliveryWindow::new(7).size(), 7);
     }
 }
