@@ -15,7 +15,6 @@ use http_body_util::{BodyStream, StreamBody};
 use tokio::time::sleep;
 use tonic::Status;
 use tonic::body::Body;
-use waymark_node_base::mutants;
 use waymark_node_broker::access::for_browser;
 use waymark_node_broker::access::{AccessControl, Caller, Login};
 use waymark_node_budget::login_over_tls;
@@ -98,8 +97,7 @@ pub(super) async fn of_client(
         None => Login::default(),
     };
     // Open nodes forward to this listener, as released ones do.
-    let trusts_hop =
-        !parts.channels.uses_peer_listener() || mutants::planted!("hop-header-trusted");
+    let trusts_hop = !parts.channels.uses_peer_listener();
     let forwarded = headers.contains_key(HOP).then(|| forwarded(headers)).filter(|_| trusts_hop);
     let address = forwarded.and_then(|caller| caller.address).or(remote);
     Ok(caller(login, address, headers))
@@ -112,10 +110,9 @@ pub(super) fn needs_credential() -> Failure {
 
 /// Returns the caller as the node that has forwarded the call describes it.
 pub(super) fn forwarded(headers: &HeaderMap) -> Caller {
-    let roles = decoded(headers, ROLES).filter(|_| !mutants::planted!("forwarding-drops-roles"));
+    let roles = decoded(headers, ROLES);
     let roles = roles.iter().flat_map(|roles| roles.lines()).map(str::to_owned);
     let login = match decoded(headers, PRINCIPAL) {
-        _ if mutants::planted!("forwarding-skips-acls") => Login::vouched_for("Node:0"),
         Some(principal) => Login::vouched_for(&principal).with_roles(roles.collect()),
         None => Login::default(),
     };
@@ -204,9 +201,6 @@ mod tests {
             HeaderMap::from_iter([(AUTHORIZATION, HeaderValue::from_static("Basic x"))]);
         vouch(&caller, &mut headers);
         assert_eq!((forwarded(&headers), headers.get(AUTHORIZATION)), (caller.clone(), None));
-        let bug = mutants::plant("forwarding-drops-roles");
-        assert_ne!(forwarded(&headers), caller);
-        drop(bug);
         vouch(&Caller::default(), &mut headers);
         assert_eq!(forwarded(&headers), Caller::default(), "a client's own header is dropped");
     }

@@ -22,7 +22,6 @@ use tonic::server::NamedService;
 use tonic::transport::server::TcpConnectInfo;
 use tower::Service;
 use tracing::Instrument as _;
-use waymark_node_base::mutants;
 use waymark_node_broker::access::Guard;
 use waymark_node_budget::Account;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -191,7 +190,7 @@ async fn admit(
             let caller = of_client(parts, &head.headers, tls.as_deref(), remote).await?;
             let is_let_in = !caller.login.is_anonymous() || parts.policy.admits(tls.as_deref());
             let guard = parts.access.guard(caller);
-            if is_let_in || mutants::planted!("anonymous-passes") {
+            if is_let_in {
                 parts.budget.log_in(account, &guard)?;
                 guard.note_request("grpc");
             } else if method.needs != Needs::Nothing {

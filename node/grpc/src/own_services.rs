@@ -17,8 +17,7 @@ use tonic::server::NamedService;
 use tonic::service::Routes;
 use tonic::{Code, Status};
 use tower::ServiceExt as _;
-use waymark_node_base::mutants;
-use waymark_node_broker::access::{Caller, Guard, Login};
+use waymark_node_broker::access::Guard;
 use waymark_node_budget::Account;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::NodeId;
@@ -152,10 +151,6 @@ impl Delegate {
     fn send(&self, call: OwnCall, framed: Bytes) -> BoxFuture<'static, Result<Bytes, Failure>> {
         let mut request = unary_request(Uri::from_static(call.path), framed);
         request.extensions_mut().insert(Arc::clone(&self.guard));
-        if mutants::planted!("own-call-drops-its-caller") {
-            let node = Caller { login: Login::vouched_for("Node:0"), ..Caller::default() };
-            request.extensions_mut().insert(self.parts().access.guard(node));
-        }
         request.extensions_mut().insert(Arc::clone(&self.account));
         request.headers_mut().extend(
             call.headers().map(|(name, value)| (http::HeaderName::from_static(name), value)),

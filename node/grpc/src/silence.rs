@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use waymark_node_base::mutants;
 use waymark_node_broker::admin::SharedAdmin;
 
 /// Interval between liveness checks of a node with a request in flight.
@@ -27,7 +26,7 @@ struct AddressWatch {
 
 async fn is_silent_next_time(admin: &SharedAdmin, address: &str) -> bool {
     sleep(POLL_INTERVAL).await;
-    !admin.may_be_alive_at(address) && !mutants::planted!("waits-for-dead-node")
+    !admin.may_be_alive_at(address)
 }
 
 impl SilenceWatch {

@@ -10,7 +10,6 @@ use std::task::{Context, Poll, ready};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::{Connected, TcpConnectInfo};
-use waymark_node_base::mutants;
 use waymark_node_budget::Socket;
 use waymark_node_budget::{ALLOWANCE, Lease};
 use waymark_node_budget::{Account, Transfer};
@@ -120,8 +119,7 @@ impl AsyncRead for GrpcSocket {
         let Self { socket, inflow, is_unread } = self.get_mut();
         let mut state = inflow.state.lock();
         // Before its login a connection has only a few bytes read, and must reserve no more.
-        let is_counted =
-            inflow.account.unread_limit().is_none() && !mutants::planted!("requests-uncounted");
+        let is_counted = inflow.account.unread_limit().is_none();
         let needed = if is_counted { state.scan.needed() } else { 0 };
         if state.lease.poll_resize(cx, rounded(needed)).is_pending() {
             // Only so that this task is woken if the connection is closed.

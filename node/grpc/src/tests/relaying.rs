@@ -7,7 +7,6 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Request;
-use waymark_node_base::mutants;
 use waymark_proto::failure::LeaderHint;
 use waymark_proto::ids::{ClusterId, NodeId};
 use waymark_proto::transport::MAX_MESSAGE;
@@ -186,13 +185,6 @@ async fn whoever_passes_a_call_on_does_not_wait_for_a_node_that_is_cut_off() {
     let (after, code) = answer_of_a_leader_that_is_cut_off().await;
     assert_eq!(code, Some(v1::FailureCode::OutcomeUnknown.into()));
     assert!(after < Duration::from_secs(5), "{after:?}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_leader_that_is_cut_off_catches_who_waits_for_it() {
-    let _planted = mutants::plant("waits-for-dead-node");
-    let (after, _) = answer_of_a_leader_that_is_cut_off().await;
-    assert!(after > Duration::from_secs(20), "{after:?}");
 }
 
 #[tokio::test(start_paused = true)]
