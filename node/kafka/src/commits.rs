@@ -130,7 +130,6 @@ impl KafkaService {
             FailureCode::GroupKindMismatch => GROUP_ID_NOT_FOUND,
             // Classic members send version 9 too, and this code makes them join again.
             FailureCode::UnknownMember if is_gone => ILLEGAL_GENERATION,
-            FailureCode::NotOwner if mutants::planted!("kafka-not-owner-is-success") => NONE,
             _ => code_of(failure, family),
         };
         verdicts.iter().map(|verdict| verdict.as_ref().map_or_else(code, |()| NONE)).collect()

@@ -8,7 +8,6 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::ApiKey;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::time::{Instant, timeout_at};
-use waymark_node_base::mutants;
 use waymark_node_budget::{Account, LOGIN_BYTES, Lease, Pool};
 
 use super::Unanswerable;
@@ -142,7 +141,7 @@ impl FrameReader {
             return Err(Unanswerable::Never(why.to_owned()));
         }
         let room = self.room.get_or_insert_with(|| self.account.lease(pool));
-        if room.bytes() < length && !mutants::planted!("requests-uncounted") {
+        if room.bytes() < length {
             room.resize(length).await;
         }
         if self.body.is_empty() {

@@ -15,7 +15,6 @@ use kafka_protocol::messages::TopicName;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use uuid::Uuid;
-use waymark_node_base::mutants;
 use waymark_node_state::SequenceRule;
 use waymark_node_state::batch::{BatchHeader, BatchSequence};
 use waymark_node_state::producer::{backward, forward};
@@ -155,14 +154,10 @@ impl LastBatch {
 impl BatchLink {
     /// Returns the rule for the batch if the partition has no living state of its producer.
     pub(super) fn sequence_rule(&self) -> SequenceRule {
-        let is_oldest = match self.earlier {
-            EarlierBatches::Settled => true,
-            EarlierBatches::Unseen => mutants::planted!("kafka-batch-starts-at-first-sight"),
-            EarlierBatches::Preceding(..) => {
-                mutants::planted!("kafka-batch-starts-behind-a-failed-one")
-            }
-        };
-        if is_oldest { SequenceRule::ResumeOrStart } else { SequenceRule::Resume }
+        match self.earlier {
+            EarlierBatches::Settled => SequenceRule::ResumeOrStart,
+            EarlierBatches::Unseen | EarlierBatches::Preceding(..) => SequenceRule::Resume,
+        }
     }
 
     /// The code that the client gets for a batch whose own outcome is `code`. `may_start_later`
@@ -272,12 +267,6 @@ mod tests {
     }
 
     #[test]
-    fn a_start_behind_a_failed_batch_is_caught() {
-        let _bug = mutants::plant("kafka-batch-starts-behind-a-failed-one");
-        assert!(behind_a_failure(UNKNOWN_TOPIC_OR_PARTITION).0);
-    }
-
-    #[test]
     fn a_batch_whose_predecessor_went_to_an_earlier_topic_is_sent_again() {
         let batches = PipelinedBatches::default();
         let (first, second) = (link(&batches, 5), link(&batches, 6));
@@ -294,12 +283,6 @@ mod tests {
     #[test]
     fn a_connection_refuses_a_start_that_it_sees_for_the_first_time() {
         assert_eq!(at_first_sight(), (false, NOT_LEADER_OR_FOLLOWER));
-    }
-
-    #[test]
-    fn a_start_at_first_sight_is_caught() {
-        let _bug = mutants::plant("kafka-batch-starts-at-first-sight");
-        assert!(at_first_sight().0);
     }
 
     #[test]

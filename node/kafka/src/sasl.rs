@@ -6,7 +6,6 @@ use kafka_protocol::messages::{
     ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
     SaslHandshakeResponse,
 };
-use waymark_node_base::mutants;
 use waymark_node_broker::access::{Caller, Login, Mechanism, ScramExchange};
 use waymark_node_budget::Account;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -75,7 +74,7 @@ impl Sasl {
     pub(super) fn check(&self, service: &KafkaService, key: ApiKey) -> Result<(), Unanswerable> {
         let (listener, life) =
             (&service.listener, || service.parts.access.remaining_life(&service.caller().login));
-        if listener.mechanisms.is_empty() || mutants::planted!("request-before-sasl") {
+        if listener.mechanisms.is_empty() {
             return Ok(());
         }
         let why = if !self.has_login || !matches!(self.expected, SaslTurn::Handshake) {

@@ -5,7 +5,6 @@ use std::collections::HashMap;
 
 use parking_lot::Mutex;
 use uuid::Uuid;
-use waymark_node_base::mutants;
 use waymark_node_broker::access::{Guard, Operation, Resource};
 use waymark_node_broker::admin::{Admin, ClusterAdmin as _, NamedTopic, Topic};
 use waymark_proto::failure::Failure;
@@ -59,9 +58,7 @@ impl TopicNames {
     }
 
     async fn topic(&self, guard: &Guard, name: &str) -> Result<KnownTopic, Failure> {
-        if !mutants::planted!("cache-skips-acls") {
-            guard.check(Operation::Describe, Resource::topic(name))?;
-        }
+        guard.check(Operation::Describe, Resource::topic(name))?;
         let version = *guard.metadata_version().borrow();
         {
             let known = self.0.lock();

@@ -38,7 +38,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use uuid::Uuid;
 use waymark_fake_broker::{Fake, FakeGroups, at, open_access};
-use waymark_node_base::mutants;
 use waymark_node_broker::BrokerOptions;
 use waymark_node_broker::admin::NodeView;
 use waymark_node_broker::admin::{Directory, NodeInfo};
@@ -815,12 +814,8 @@ async fn code_of_a_commit(client: &mut Client, refusal: FailureCode) -> i16 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_commit_by_a_former_owner_is_refused_and_a_planted_success_is_caught() {
-    {
-        assert_eq!(code_of_a_commit_by_a_former_owner().await, 27);
-    }
-    let _planted = mutants::plant("kafka-not-owner-is-success");
-    assert_eq!(code_of_a_commit_by_a_former_owner().await, 0);
+async fn a_commit_by_a_former_owner_is_refused() {
+    assert_eq!(code_of_a_commit_by_a_former_owner().await, 27);
 }
 
 #[tokio::test(start_paused = true)]
