@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Duration, Instant};
 use tonic::transport::server::Connected;
-use waymark_node_base::mutants;
 use waymark_node_base::refusal_log::RefusalLog;
 use waymark_proto::transport::TlsPeer;
 
@@ -64,7 +63,7 @@ impl Connections {
 
     pub(super) fn admit(&self, account: Arc<Account>) -> Option<Socket> {
         let mut table = self.table.lock();
-        if table.open.len() >= self.most && !mutants::planted!("connections-unlimited") {
+        if table.open.len() >= self.most {
             let idlest = table.idlest().and_then(|number| table.open.remove(&number));
             if table.logged_at.is_none_or(|at| at.elapsed() >= QUIET) {
                 table.logged_at = Some(Instant::now());
@@ -221,10 +220,8 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn idle_connections_make_room_for_new_ones_and_a_planted_excess_is_caught() {
+    async fn idle_connections_make_room_for_new_ones() {
         assert_eq!(open_after_ten_idle_connections(), [7, 8, 9]);
-        let _bug = mutants::plant("connections-unlimited");
-        assert_eq!(open_after_ten_idle_connections().len(), 10);
     }
 
     #[tokio::test(start_paused = true)]

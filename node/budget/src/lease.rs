@@ -8,7 +8,6 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use tokio::time::{Duration, timeout};
-use waymark_node_base::mutants;
 use waymark_node_broker::logs::{Batches, ReadAt, SharedLogs};
 use waymark_proto::failure::Failure;
 
@@ -123,9 +122,6 @@ impl Lease {
     /// Counts a finished response of `bytes` until `last`, its last piece, is dropped. The response
     /// cannot wait, so it may overdraw its lane by half. Beyond that, its connection is closed.
     pub fn hold(mut self, bytes: usize, last: Bytes) -> Bytes {
-        if mutants::planted!("responses-uncounted") {
-            return last;
-        }
         if !self.resize_if(bytes, |lane, held, more| lane.fits(held, more, true)) {
             self.account.close(Closed::NoMemory);
         }

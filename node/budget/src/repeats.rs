@@ -3,8 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use waymark_node_base::mutants;
-
 /// The repeats that one request may have.
 pub const MOST_REPEATS: usize = 100;
 
@@ -23,7 +21,7 @@ impl<K: Ord> Repeats<K> {
 
     /// Whether a name is new, or its weight is still within the limit.
     pub fn admits(&mut self, name: K, weight: usize) -> bool {
-        if self.seen.insert(name) || mutants::planted!("repeats-unlimited") {
+        if self.seen.insert(name) {
             return true;
         }
         self.left.checked_sub(weight).map(|left| self.left = left).is_some()

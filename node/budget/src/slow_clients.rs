@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::time::{Duration, Instant, sleep};
-use waymark_node_base::mutants;
 
 use super::account::{Account, Closed};
 use super::connections::Connections;
@@ -45,7 +44,7 @@ pub(super) async fn close(lanes: Arc<Lanes>, connections: Connections) {
         let mut before = std::mem::take(&mut watched);
         for (number, account) in connections.all() {
             let Some(now) = probation(&account, &short, before.remove(&number)) else { continue };
-            if now.since.elapsed() < INTERVAL || mutants::planted!("slow-clients-stay") {
+            if now.since.elapsed() < INTERVAL {
                 watched.insert(number, now);
                 continue;
             }
