@@ -1,7 +1,6 @@
 //! Checks the records of a batch against the settings of their topic.
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_node_state::PartitionSettings;
 use waymark_node_state::batch::BatchHeader;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -63,7 +62,7 @@ impl BrokerCore {
             }
             return Err(failure);
         }
-        if header.max_timestamp == times.most || mutants::planted!("header-time-is-trusted") {
+        if header.max_timestamp == times.most {
             return Ok(batch);
         }
         Ok(batch_validation::with_max_timestamp(&batch, times.most))

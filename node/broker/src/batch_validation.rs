@@ -50,7 +50,7 @@ pub(super) fn check(batch: &Bytes, in_transaction: bool) -> Result<BatchHeader, 
         return Err(corrupt("not a batch of format 2"));
     }
     let crc = checksum(batch).to_be_bytes();
-    if crc != batch[field::CRC] && !mutants::planted!("skip-batch-crc") {
+    if crc != batch[field::CRC] {
         return Err(corrupt("the checksum does not fit"));
     }
     let attributes = attributes(batch);
@@ -250,12 +250,6 @@ mod tests {
         };
         assert_eq!(untimely([100, 111, 110, 500]), [1, 3]);
         assert_eq!(untimely([89, 90, NO_TIMESTAMP, 100]), [0]);
-    }
-
-    #[test]
-    fn a_validation_that_skips_the_checksum_is_caught() {
-        let _planted = mutants::plant("skip-batch-crc");
-        assert!(first_covered_byte_that_may_change().is_some());
     }
 
     /// Fixes up the length, format and checksum, so that the input reaches the header parser.

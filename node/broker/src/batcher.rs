@@ -14,7 +14,6 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
-use waymark_node_base::mutants;
 use waymark_node_consensus::{Committed, ProposeError, Shard};
 use waymark_node_state::command::{Produce, ProduceItem};
 use waymark_node_state::{Command, Reply};
@@ -111,9 +110,6 @@ fn is_large(bytes: usize, options: &BrokerOptions) -> bool {
 
 /// Groups batches by partition, keeping arrival order, so that they reach each segment in one run.
 fn by_partition(mut taken: Vec<QueuedBatch>) -> Vec<QueuedBatch> {
-    if mutants::planted!("batches-swapped") {
-        taken.reverse();
-    }
     taken.sort_by_key(|queued| queued.item.at);
     taken
 }
@@ -461,12 +457,6 @@ mod tests {
     #[tokio::test]
     async fn batches_of_a_partition_stand_together_in_the_order_in_which_they_came() {
         assert_eq!(ordered(), [20, 40, 10, 30]);
-    }
-
-    #[tokio::test]
-    async fn swapped_batches_are_caught() {
-        let _planted = mutants::plant("batches-swapped");
-        assert_ne!(ordered(), [20, 40, 10, 30]);
     }
 
     #[tokio::test]

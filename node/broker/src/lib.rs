@@ -79,6 +79,7 @@ mod old_versions;
 pub mod other_nodes;
 mod partition_log;
 mod partition_moves;
+mod planted;
 mod producer_ids;
 mod producer_limit;
 mod read_barrier;

@@ -48,8 +48,7 @@ pub struct PreparedWrite {
 impl PreparedWrite {
     /// The partition may have moved meanwhile, to a shard that would get no marker.
     pub(crate) fn for_shard(self, shard: ShardId) -> Result<Arc<TransactionalWrite>, Failure> {
-        let fits = self.shard == shard || mutants::planted!("write-follows-partition");
-        if fits { Ok(self.write) } else { Err(not_open()) }
+        if self.shard == shard { Ok(self.write) } else { Err(not_open()) }
     }
 }
 

@@ -256,8 +256,7 @@ async fn first_at(
     start: i64,
     end: i64,
 ) -> Result<FoundOffset, Failure> {
-    let ends_below_start = mutants::planted!("time-found-below-start");
-    let mut from = if ends_below_start { 0 } else { start };
+    let mut from = start;
     loop {
         let batch = log.batch_at_time(time_ms, from, end).await;
         let batch = batch.map_err(|error| unread(&error))?;
@@ -276,7 +275,7 @@ async fn first_at(
             });
         }
         // The matching records of this batch were deleted, or it is a marker.
-        match Some(stored.last_offset()).filter(|last| *last >= from && !ends_below_start) {
+        match Some(stored.last_offset()).filter(|last| *last >= from) {
             Some(last) => from = last + 1,
             None => return Ok(FoundOffset::default()),
         }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_node_base::mutants;
 use waymark_node_consensus::{Note, Shard};
 use waymark_node_state::ProducerStatus;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -80,8 +79,7 @@ async fn make_room(core: &BrokerCore, shard: &Shard, kept: usize) {
 fn expiry_time(mut last_appends_ms: Vec<i64>, kept: usize, now_ms: i64) -> Option<i64> {
     let newest_to_go = last_appends_ms.len().checked_sub(kept + 1)?;
     let wanted_ms = last_appends_ms.select_nth_unstable(newest_to_go).1.saturating_add(1);
-    let least_idle_ms = if mutants::planted!("busy-producer-expires") { 0 } else { LEAST_IDLE_MS };
-    let before_ms = wanted_ms.min(now_ms.saturating_sub(least_idle_ms));
+    let before_ms = wanted_ms.min(now_ms.saturating_sub(LEAST_IDLE_MS));
     last_appends_ms.iter().any(|time_ms| *time_ms < before_ms).then_some(before_ms)
 }
 

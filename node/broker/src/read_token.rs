@@ -42,9 +42,8 @@ impl ReadToken {
 /// Returns whether `applied` covers all tokens. One of another shard is never covered, because the
 /// partition may have moved there.
 fn holds(tokens: &[Bytes], shard: ShardId, applied: Option<u64>) -> bool {
-    let is_covered = |token: ReadToken| match token.shard == shard {
-        true => Some(token.index) <= applied || mutants::planted!("token-unread"),
-        false => mutants::planted!("other-shard-s-token-ignored"),
+    let is_covered = |token: ReadToken| {
+        token.shard == shard && (Some(token.index) <= applied || mutants::planted!("token-unread"))
     };
     !tokens.is_empty()
         && tokens.iter().all(|token| ReadToken::decode(token).is_some_and(is_covered))
@@ -105,9 +104,10 @@ mod tests {
 
     #[test]
     fn a_token_of_another_shard_forces_a_barrier() {
-        mutants::holds_unless("other-shard-s-token-ignored", || {
-            !holds(&[token(3, 10), token(4, 99)], ShardId(3), Some(12))
-        });
+        assert!(
+            !holds(&[token(3, 10), token(4, 99)], ShardId(3), Some(12)),
+            "the partition may have moved to the other shard"
+        );
     }
 
     #[test]

@@ -9,10 +9,10 @@ use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_consensus::{OutcomeLost, ProposeError, Shard};
 use waymark_node_state::access::ANONYMOUS;
-use waymark_node_state::batch::{BatchHeader, stamp};
+use waymark_node_state::batch::BatchHeader;
 use waymark_node_state::command::ProduceItem;
 use waymark_node_state::producer::Producer;
-use waymark_node_state::{Catalog, Feature, Receipt, SequenceRule, ShardState};
+use waymark_node_state::{Catalog, Feature, SequenceRule, ShardState};
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
@@ -21,8 +21,7 @@ use super::batch_rules::BatchRules;
 use super::batcher::{AppendOutcome, QueueSlot, QueuedBatch, expired};
 use super::committed_reads::nothing_at;
 use super::logs::{
-    Append, AppendReceipt, Appending, Batches, Freshness, ProducerInfo, ReadAt, RecordLogs,
-    Watermarks,
+    Append, Appending, Batches, Freshness, ProducerInfo, ReadAt, RecordLogs, Watermarks,
 };
 use super::mirror::is_mirror;
 use super::refusal::{failure, not_open, out_of_range, too_large, unfollowed, unproposed, unread};
@@ -252,39 +251,10 @@ impl Broker {
         .boxed()
     }
 
-    /// Builds a premature receipt for a planted bug, assuming that the batch is appended next.
-    fn early_receipt(&self, at: TopicPartition, header: Option<BatchHeader>) -> AppendReceipt {
-        let now = self.marks(at).unwrap_or_default();
-        let receipt = Receipt {
-            base_offset: now.high_watermark,
-            record_count: header.map_or(0, |header| header.record_count),
-            append_time_ms: self.core.env.clock.now_ms(),
-            leader_epoch: now.leader_epoch,
-            log_start_offset: now.log_start,
-            duplicate: false,
-        };
-        AppendReceipt {
-            receipt,
-            log_append_time: false,
-            durable_replicas: 1,
-            replicas: 1,
-            read_token: Bytes::new(),
-        }
-    }
-
     /// Returns the read unchanged, unless a planted bug appends a queued, uncommitted batch to it.
     fn with_uncommitted(&self, shard: ShardId, at: TopicPartition, mut read: Batches) -> Batches {
-        let ends = read.next_offset == read.marks.high_watermark;
-        if !ends || !mutants::planted!("read-above-watermark") {
-            return read;
-        }
-        let waits = self.core.uncommitted(shard, at);
-        let counted =
-            waits.and_then(|batch| Some((BatchHeader::read(&batch)?.record_count, batch)));
-        if let Some((count, batch)) = counted {
-            let stamp = stamp(&batch, read.next_offset, read.marks.leader_epoch);
-            read.bytes.push([&stamp[..], &batch[stamp.len()..]].concat().into());
-            read.next_offset += i64::from(count);
+        if mutants::planted!("read-above-watermark") {
+            self.add_uncommitted(shard, at, &mut read);
         }
         read
     }

@@ -152,9 +152,7 @@ pub(super) fn unproposed(error: &ProposeError) -> Failure {
 /// the data or cannot read it now, so another replica or a retry can succeed. Never reports an
 /// internal error, which would terminate the reader.
 pub(super) fn unread(error: &StoreError) -> Failure {
-    let bug = mutants::planted!("read-error-as-internal") && matches!(error, StoreError::Io { .. });
-    let code = if bug { FailureCode::Internal } else { FailureCode::RangeDamaged };
-    failure(code, error.to_string())
+    failure(FailureCode::RangeDamaged, error.to_string())
 }
 
 /// Returns the failure for an offset outside a ready leader's log.

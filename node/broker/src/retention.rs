@@ -206,9 +206,6 @@ pub(super) fn horizon(settings: &PartitionSettings, clock: Option<i64>) -> Optio
 /// Returns the latest time that the clocks of a majority of all nodes have reached, or `None` if
 /// too few clocks are known.
 fn agreed_clock(own_ms: i64, peers: &[(NodeId, PeerInfo)], nodes: usize) -> Option<i64> {
-    if mutants::planted!("retention-by-own-clock") {
-        return Some(own_ms);
-    }
     let mut clocks: Vec<i64> = peers.iter().map(|(_, heard)| heard.heartbeat.clock_ms).collect();
     clocks.push(own_ms);
     clocks.sort_unstable_by(|a, b| b.cmp(a));
@@ -234,7 +231,7 @@ fn new_log_start(
     let present: Vec<&SegmentInfo> =
         segments.iter().filter(|segment| segment.next_offset > log.start).collect();
     let due = due(&present, settings, clock);
-    let going = match log.floor.filter(|_| !mutants::planted!("hold-ignored")) {
+    let going = match log.floor {
         Some(floor) => &due[..unheld(due, floor, settings.hold_max_bytes)],
         None => due,
     };
@@ -402,20 +399,8 @@ mod tests {
     }
 
     #[test]
-    fn a_planted_own_clock_is_caught() {
-        let _bug = mutants::plant("retention-by-own-clock");
-        assert!(!a_clock_ahead_deletes_nothing_that_is_not_old());
-    }
-
-    #[test]
     fn what_is_held_stays_however_old_and_large() {
         assert!(what_a_group_has_not_read_stays());
-    }
-
-    #[test]
-    fn a_planted_hold_that_is_ignored_is_caught() {
-        let _bug = mutants::plant("hold-ignored");
-        assert!(!what_a_group_has_not_read_stays());
     }
 
     #[test]

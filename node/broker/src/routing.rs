@@ -39,11 +39,7 @@ pub(super) fn partition_leader(
         let (node, epoch) = match state.last_leader() {
             Some(last) if last.term == seen.term && last.replica.node == leader => (leader, epoch),
             // The state has moved on since the leadership was read.
-            Some(last)
-                if last.term > seen.term && !mutants::planted!("epoch-of-another-leader") =>
-            {
-                (last.replica.node, epoch)
-            }
+            Some(last) if last.term > seen.term => (last.replica.node, epoch),
             _ => (leader, epoch.saturating_add(1)),
         };
         Some(LeaderAndEpoch { node: Some(node), epoch })
@@ -117,7 +113,7 @@ impl BrokerCore {
     /// Pauses after a shard has said that a partition is moving, and returns whether there is time
     /// to try again. The local catalog then names the newest shard.
     pub(super) async fn pause_for_move(&self, deadline: Instant) -> bool {
-        if Instant::now() + 2 * POLL_INTERVAL >= deadline || mutants::planted!("moving-is-final") {
+        if Instant::now() + 2 * POLL_INTERVAL >= deadline {
             return false;
         }
         sleep(POLL_INTERVAL).await;

@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use waymark_node_base::coverage_marks::mark;
-use waymark_node_base::mutants;
 
 use super::BrokerOptions;
 use super::commit_times::CommitTimes;
@@ -61,7 +60,7 @@ impl Window {
         took: Option<Duration>,
         options: &BrokerOptions,
     ) {
-        if took > Some(options.commit_target) && !mutants::planted!("window-never-shrinks") {
+        if took > Some(options.commit_target) {
             mark!("window-shrunk");
             self.earned = self.earned.saturating_sub(1);
         } else if took.is_some() && is_large && self.large > self.earned {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
-use waymark_node_base::mutants;
 use waymark_node_config::AuthMode;
 use waymark_node_state::access::{AccessState, AuditRecord, Operation, Resource};
 use waymark_proto::failure::Failure;
@@ -55,7 +54,7 @@ impl Guard {
     /// read which waits for records is checked again.
     #[must_use]
     pub fn access_changes(&self) -> BoxStream<'static, ()> {
-        if !self.is_enforced() || mutants::planted!("waiting-read-keeps-rights") {
+        if !self.is_enforced() {
             return stream::pending().boxed();
         }
         let (control, changes) = (Arc::clone(&self.control), self.parts().store.changes());
@@ -115,8 +114,6 @@ impl Guard {
         operation: Operation,
         on: Resource<'_>,
     ) -> Result<bool, Failure> {
-        let is_widened = on == Resource::CLUSTER && mutants::planted!("operator-grants");
-        let on = if is_widened { Resource::OPERATIONS } else { on };
         self.control.read(|state| state.allows(self.caller.login.principals(), operation, on))
     }
 

@@ -1,7 +1,6 @@
 //! The rights to the audit topic, and what a caller's guard records there.
 
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_state::access::{AUDIT_TOPIC, AccessState, AuditTopicChange, is_audit_topic_id};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
@@ -51,7 +50,7 @@ impl Guard {
 
     /// Refuses a write to the audit topic, whoever the caller is.
     pub(super) fn check_not_audit(&self, topic: TopicId) -> Result<(), Failure> {
-        if !is_audit_topic_id(topic) || mutants::planted!("audit-topic-writable") {
+        if !is_audit_topic_id(topic) {
             return Ok(());
         }
         let why = format!(
@@ -68,7 +67,6 @@ impl Guard {
     pub(super) fn is_audit_topic(&self, topic: TopicId) -> bool {
         is_audit_topic_id(topic)
             && self.parts().admin.topic_name(topic).is_none_or(|name| name == AUDIT_TOPIC)
-            && !mutants::planted!("audit-deletion-unrecorded")
     }
 
     /// Deletes records of the audit topic after the history has that change. Its limit is at most

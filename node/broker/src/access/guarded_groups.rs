@@ -4,7 +4,6 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_macros::async_impl;
-use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{Delete, Describe, Read};
 use waymark_node_state::access::Resource;
 use waymark_node_state::command::OffsetCommit;
@@ -168,7 +167,7 @@ impl GroupCoordinator for Guard {
         });
         for assigned in described.members.iter_mut().flat_map(|member| &mut member.assigned) {
             let is_hidden = !self.may(Describe, Resource::topic(&assigned.topic))?;
-            if is_hidden && !mutants::planted!("hidden-offsets-shown") {
+            if is_hidden {
                 assigned.committed = None;
             }
         }

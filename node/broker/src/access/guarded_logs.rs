@@ -7,7 +7,6 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 use waymark_macros::async_impl;
-use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{IdempotentWrite, Read, Write};
 use waymark_node_state::access::{Resource, ResourceType};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -69,17 +68,13 @@ impl RecordLogs for Guard {
     }
 
     async fn freshen(&self, at: TopicPartition, asked: &Freshness) -> Result<(), Failure> {
-        if !mutants::planted!("read-unchecked") {
-            self.check_id(Read, at.topic).await?;
-        }
+        self.check_id(Read, at.topic).await?;
         self.parts().logs.freshen(at, asked).await
     }
 
     async fn read(&self, at: ReadAt) -> Result<Batches, Failure> {
         let topic = at.at.topic;
-        if !mutants::planted!("read-unchecked") {
-            self.check_id(Read, topic).await?;
-        }
+        self.check_id(Read, topic).await?;
         self.parts().logs.read(at).await.inspect(|_| self.note_use(Read, topic))
     }
 

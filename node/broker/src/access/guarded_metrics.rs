@@ -1,7 +1,6 @@
 //! The rights that the history of metrics needs: to describe what it is about. The lag of a
 //! group is about its topics too.
 
-use waymark_node_base::mutants;
 use waymark_proto::failure::Failure;
 
 use super::Operation::Describe;
@@ -22,10 +21,7 @@ impl MetricAdmin for Guard {
         history
             .topic_rates
             .retain(|(name, _)| self.may(Describe, Resource::topic(name)) == Ok(true));
-        let is_hidden = |topic: &String| {
-            self.may(Describe, Resource::topic(topic)) != Ok(true)
-                && !mutants::planted!("hidden-lag-charted")
-        };
+        let is_hidden = |topic: &String| self.may(Describe, Resource::topic(topic)) != Ok(true);
         for (subject, _, values) in &mut history.series {
             if let MetricSubject::Group(group) = subject
                 && history.topics_of_groups.get(group).is_some_and(|all| all.iter().any(is_hidden))

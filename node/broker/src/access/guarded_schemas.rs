@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 use waymark_node_state::schemas::{StoredSchema, SubjectSettings};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::schemas::{RegistryError, RegistryMode, SchemaDefinition, SchemaKey};
@@ -108,7 +107,7 @@ impl Guard {
             }
             return Ok(found);
         }
-        if self.may_read_schema(key)? || mutants::planted!("id-skips-acl") {
+        if self.may_read_schema(key)? {
             return Ok(found);
         }
         // One of the caller's subjects may have got the schema a moment ago.

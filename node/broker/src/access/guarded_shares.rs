@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 use waymark_node_state::groups::Actor;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{TopicId, TopicPartition};
@@ -67,7 +66,7 @@ impl Guard {
         self.check(Read, Resource::group(&group))?;
         self.check_main()?;
         let mut denied = FetchedShares::new();
-        for at in fetch.partitions.iter().filter(|_| !mutants::planted!("read-unchecked")) {
+        for at in &fetch.partitions {
             if let Err(denial) = self.check_id(Read, at.topic).await {
                 denied.insert(*at, Err(denial));
                 fetch.wait_until = Instant::now();

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 use waymark_node_config::{AuthMode, AuthSection};
 use waymark_node_state::groups::Actor;
 use waymark_node_state::mirror::ImportOffsets;
@@ -55,17 +54,14 @@ fn change_text(change: &PairChange) -> String {
 fn omit_revocations(import: &mut CatalogImport, in_use: &BTreeSet<CertificateId>) -> Vec<String> {
     let is_omitted =
         |key: &[u8]| CopiedRow::revoked_certificate(key).filter(|id| in_use.contains(id));
-    let mut omissions = Vec::new();
-    if !mutants::planted!("own-certificate-revoked") {
-        let omitted = import.changes.extract_if(.., |(key, _)| is_omitted(key).is_some());
-        omissions.extend(omitted.filter_map(|(key, _)| is_omitted(&key)).map(|id| {
-            format!(
-                "the main cluster has revoked certificate {id}, but the mirror or a node of the \
+    let omitted = import.changes.extract_if(.., |(key, _)| is_omitted(key).is_some());
+    let sentences = omitted.filter_map(|(key, _)| is_omitted(&key)).map(|id| {
+        format!(
+            "the main cluster has revoked certificate {id}, but the mirror or a node of the \
                  standby uses it, so it is not revoked there: replace it"
-            )
-        }));
-    }
-    omissions
+        )
+    });
+    sentences.collect()
 }
 
 #[allow(clippy::missing_errors_doc, reason = "standby.proto names the failures of each call")]
@@ -287,11 +283,12 @@ mod tests {
     fn an_import_revokes_no_certificate_that_the_mirror_or_a_node_uses() {
         let own = CertificateId::default();
         let key = [&[36], own.as_bytes()].concat();
-        mutants::holds_unless("own-certificate-revoked", || {
-            let changes = vec![(vec![16], None), (key.clone(), Some(Vec::new()))];
-            let mut import = CatalogImport { changes, ..CatalogImport::default() };
-            assert!(omit_revocations(&mut import, &BTreeSet::new()).is_empty());
-            omit_revocations(&mut import, &[own].into()).len() == 1 && import.changes.len() == 1
-        });
+        let changes = vec![(vec![16], None), (key.clone(), Some(Vec::new()))];
+        let mut import = CatalogImport { changes, ..CatalogImport::default() };
+        assert!(omit_revocations(&mut import, &BTreeSet::new()).is_empty());
+        assert!(
+            omit_revocations(&mut import, &[own].into()).len() == 1 && import.changes.len() == 1,
+            "only the revocation is omitted"
+        );
     }
 }

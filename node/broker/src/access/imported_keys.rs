@@ -7,7 +7,6 @@
 //! node has derived with the salt of an import ends with two.
 
 use tokio::sync::{Mutex, MutexGuard};
-use waymark_node_base::mutants;
 use waymark_node_state::access::{Credential, Credentials, Mechanism};
 
 use super::passwords::SALT_BYTES;
@@ -25,7 +24,7 @@ pub(super) fn mark_as_imported(credential: &mut Credential) {
 
 /// Marks keys as a node's, if their salt or their iterations would let them pass for imported.
 pub(super) fn mark_as_derived(credential: &mut Credential) {
-    if !is_derived(credential) && !mutants::planted!("rotated-keys-pass-as-imported") {
+    if !is_derived(credential) {
         credential.server_key = [&credential.server_key[..], &DERIVED].concat().into();
     }
 }
@@ -42,9 +41,7 @@ pub(super) fn is_derived(credential: &Credential) -> bool {
 /// Returns the mechanisms whose stored keys an import makes obsolete without replacing them.
 pub(super) fn obsolete_mechanisms(stored: &Credentials, imported: &Credentials) -> Vec<Mechanism> {
     let obsolete = stored.iter().filter(|(mechanism, credential)| {
-        is_derived(credential)
-            && !imported.contains_key(mechanism)
-            && !mutants::planted!("old-password-stays")
+        is_derived(credential) && !imported.contains_key(mechanism)
     });
     obsolete.map(|(mechanism, _)| *mechanism).collect()
 }

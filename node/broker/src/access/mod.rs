@@ -224,5 +224,4 @@ pub(crate) fn may_be_assigned(
     settings.mode != AuthMode::Enforce
         || is_super_user(settings, member.own)
         || state.allows(member, Operation::Read, Resource::topic(topic))
-        || mutants::planted!("assigned-but-unreadable")
 }

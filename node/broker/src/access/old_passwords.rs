@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::Alter;
 use waymark_node_state::access::{
     AccessChange, AccessState, Credential, Credentials, KeptPassword, Mechanism, OldPasswordChange,
@@ -95,9 +94,7 @@ impl Guard {
             // Otherwise these answers would tell the new password faster than logins do.
             sleep(self.control.passwords.delay(name, self.caller.address)).await;
             return Err(refusal_of_old_login());
-        } else if old.iter().flat_map(|old| &old.keys).any(|key| has_key(&set, key))
-            && !mutants::planted!("overtaken-rotation-returns")
-        {
+        } else if old.iter().flat_map(|old| &old.keys).any(|key| has_key(&set, key)) {
             // This may be the retry of a rotation that another has followed.
             return Err(invalid("this is one of the user's old passwords: choose a new one"));
         } else {
@@ -160,7 +157,7 @@ impl Guard {
         let Validity::Password(mechanism, key) = &self.caller.login.validity else {
             return Ok(false);
         };
-        if !self.has_password_of(user) || mutants::planted!("old-password-sets-new") {
+        if !self.has_password_of(user) {
             return Ok(false);
         }
         self.control.read_local(|state| {

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{Alter, Describe};
 use waymark_node_state::access::{AccessChange, AccessState, Acl, Operation, Ownership, Resource};
 use waymark_proto::failure::Failure;
@@ -92,7 +91,7 @@ impl Guard {
     /// As [`Self::acl_scope`], or if the catalog is not reached.
     pub async fn acls(&self, matches: impl Fn(&Acl) -> bool) -> Result<Vec<Acl>, Failure> {
         let scope = self.acl_scope(Describe)?;
-        let shows_all = !self.is_enforced() || mutants::planted!("owner-lists-all");
+        let shows_all = !self.is_enforced();
         let mut acls: Vec<Acl> =
             self.control.read_newest(|state| state.acls.iter().cloned().collect()).await?;
         acls.retain(|acl| (shows_all || scope.has(acl)) && matches(acl));

@@ -148,9 +148,6 @@ impl AccessControl {
         let invented = || Mechanism::VALUES.iter().map(|it| (*it, passwords.invented(*it, user)));
         let keys =
             known.unwrap_or_else(|| ValidKeys { newest: invented().collect(), old: Vec::new() });
-        if mutants::planted!("password-in-log") {
-            tracing::debug!(user, password = password.expose(), "a password is checked");
-        }
         let Some((mechanism, key)) = self.matching(&keys, password).await else {
             return Err(self.refuse(user, exists, from, began).await);
         };
@@ -306,7 +303,7 @@ impl AccessControl {
             let left = end.ok().flatten().map(|end| end.saturating_sub(self.majority_time_ms()));
             let changed = match left {
                 Some(..=0) if !mutants::planted!("stream-keeps-rights") => return,
-                Some(left @ 1..) if !mutants::planted!("old-connection-stays") => {
+                Some(left @ 1..) => {
                     let wait = Duration::from_millis(left.cast_unsigned()).min(LONGEST_WAIT);
                     timeout(wait, changes.changed()).await.unwrap_or(Ok(()))
                 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_state::access::{QuotaEntity, Rate};
 use waymark_proto::failure::Failure;
 
@@ -105,7 +104,7 @@ impl Guard {
     /// Counts a batch for its principal, unless that holds its share already. Callers without a
     /// credential cannot be told apart, and have no share.
     pub(super) fn take_share(&self, bytes: usize) -> Result<Option<MemoryShare>, Failure> {
-        if self.caller.login.is_anonymous() || bytes == 0 || mutants::planted!("newcomer-starved") {
+        if self.caller.login.is_anonymous() || bytes == 0 {
             return Ok(None);
         }
         let most = self.parts().store.free_bytes().saturating_sub(bytes).saturating_mul(SHARE);

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_config::AuthMode;
 use waymark_node_consensus::enumerated;
 use waymark_node_state::access::Operation::Alter;
@@ -54,7 +53,7 @@ impl Guard {
         self.check(Alter, Resource::CLUSTER)?;
         let RevocationRequest { id, subject, expires_ms, is_forced, own } = request;
         let is_revoked = self.control.read_newest(|state| state.revoked.contains_key(&id)).await?;
-        if !is_forced && !is_revoked && !mutants::planted!("revocation-needs-no-force") {
+        if !is_forced && !is_revoked {
             self.refuse_if_in_use(id, own).await?;
         }
         let subject = subject.chars().take(LONGEST_SUBJECT).collect();
@@ -117,10 +116,9 @@ impl AccessControl {
             Ok(is_revoked) => is_revoked,
             // Without enforced ACLs, the holder could do the same without the certificate.
             Err(_) if self.settings().mode != AuthMode::Enforce => false,
-            Err(_) if mutants::planted!("restart-revives-certificate") => false,
             Err(unknown) => self.read_newest(is_listed).await.map_err(|_| unknown)?,
         };
-        if is_revoked && !mutants::planted!("revoked-certificate-passes") {
+        if is_revoked {
             let why =
                 format!("certificate {id} is revoked: get a new one with `waymark cert user`");
             return Err(Failure::new(FailureCode::Unauthenticated, why));

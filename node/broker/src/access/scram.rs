@@ -8,7 +8,6 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ring::{digest, hmac, pbkdf2};
 use subtle::ConstantTimeEq as _;
-use waymark_node_base::mutants;
 use waymark_node_state::access::{Credential, Mechanism};
 
 /// The rounds of PBKDF2 that Kafka's clients accept. A node chooses the most.
@@ -135,9 +134,7 @@ impl ScramExchange {
         // librdkafka before 2.6.1 repeats its own part in front.
         let is_ours =
             nonce == self.nonce || nonce.strip_prefix(&self.first.nonce) == Some(&self.nonce);
-        if header != self.first.header.as_bytes()
-            || !(is_ours || mutants::planted!("scram-nonce-unchecked"))
-        {
+        if header != self.first.header.as_bytes() || !is_ours {
             return None;
         }
         let exchanged = format!("{},{},{signed}", self.first.bare, self.challenge());
@@ -151,9 +148,7 @@ impl ScramExchange {
         };
         let proved = std::iter::once(&self.credential).chain(&self.old).find(is_proved)?;
         // The client checks the signature with the password that it has.
-        let signer =
-            if mutants::planted!("scram-signs-with-newest") { &self.credential } else { proved };
-        let signature = sign(self.mechanism, &signer.server_key, &exchanged);
+        let signature = sign(self.mechanism, &proved.server_key, &exchanged);
         Some((proved, format!("v={}", STANDARD.encode(signature))))
     }
 }
@@ -208,19 +203,15 @@ mod tests {
         assert_eq!(answer(&rotated), None);
         rotated.old.push(old);
         assert_eq!(answer(&rotated), expected);
-        let _bug = mutants::plant("scram-signs-with-newest");
-        assert_ne!(answer(&rotated), expected);
     }
 
     #[test]
-    fn only_the_nonce_of_this_exchange_passes_and_the_planted_lapse_is_caught() {
+    fn only_the_nonce_of_this_exchange_passes() {
         let passes = |nonce: &str| exchange().verify(proof_with(nonce).as_bytes()).is_some();
         assert!(
             passes(&format!("{CLIENT}{SERVER}")) && passes(&format!("{CLIENT}{CLIENT}{SERVER}"))
         );
         assert!(!passes(CLIENT) && !passes(&format!("x{CLIENT}{SERVER}")));
-        let _bug = mutants::plant("scram-nonce-unchecked");
-        assert!(passes(CLIENT));
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! Who sees the limits of tenants, the rules for their values, and the words for their changes.
 
-use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{Describe, DescribeConfigs};
 use waymark_node_state::access::{Resource, TenantLimit};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -44,8 +43,7 @@ impl Guard {
     pub async fn tenant_uses(&self) -> Result<Vec<TenantUse>, Failure> {
         self.control.read_newest(|_| ()).await?;
         let sees_all = self.may(DescribeConfigs, Resource::CLUSTER)?
-            || self.may(Describe, Resource::OPERATIONS)?
-            || mutants::planted!("all-limits-shown");
+            || self.may(Describe, Resource::OPERATIONS)?;
         let mut shown = Vec::new();
         for tenant in self.parts().store.tenant_uses().await? {
             // No topic has this name, so only an ACL for the whole prefix can match it.

@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_proto::secret::Secret;
 
 /// The interval at which a server's keys are fetched without a cause.
@@ -100,7 +99,7 @@ impl TokenKeys {
         if verifies_now() {
             return Some(true);
         }
-        (is_foreign || mutants::planted!("rotated-key-refused")).then_some(false)
+        is_foreign.then_some(false)
     }
 
     /// Fetches the keys whenever they are due, for as long as the future is polled.
@@ -179,9 +178,7 @@ mod tests {
         issuer.0.lock().0 = None;
         assert_eq!(verify(&keys, &issuer, "new").await, None);
         assert_eq!(verify(&keys, &issuer, "old").await, Some(true));
-        let bug = mutants::plant("rotated-key-refused");
-        assert_eq!(verify(&keys, &issuer, "new").await, Some(false));
-        drop(bug);
+        assert_eq!(verify(&keys, &issuer, "new").await, None, "the token still waits");
 
         issuer.0.lock().0 = Some("new");
         timeout(Duration::from_secs(10), keys.keep_fresh(&issuer, false)).await.unwrap_err();

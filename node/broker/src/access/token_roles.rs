@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use waymark_node_base::mutants;
 use waymark_node_state::access::{MAX_ROLES, ROLE};
 
 use super::caller::{TokenRoles, is_user_name};
@@ -37,13 +36,13 @@ pub(super) fn token_roles(claims: &Value, claim: &str) -> Result<TokenRoles, Str
     let names = names.iter().filter_map(Value::as_str).filter(|name| is_user_name(name));
     let roles: BTreeSet<String> = names.map(|name| format!("{ROLE}{name}")).collect();
     let (count, bytes) = (roles.len(), roles.iter().map(String::len).sum::<usize>());
-    if (count > MAX_ROLES || bytes > MOST_BYTES) && !mutants::planted!("many-roles-cut") {
+    if count > MAX_ROLES || bytes > MOST_BYTES {
         return Err(format!(
             "its claim {claim} has {count} roles in {bytes} bytes, and the most are {MAX_ROLES} in \
              {MOST_BYTES}: {cure}"
         ));
     }
-    Ok(roles.into_iter().take(MAX_ROLES).collect())
+    Ok(roles.into_iter().collect())
 }
 
 #[cfg(test)]
@@ -81,7 +80,5 @@ mod tests {
         ] {
             assert!(token_roles(claims, "groups").unwrap_err().contains(cause), "{cause}");
         }
-        let _bug = mutants::plant("many-roles-cut");
-        token_roles(&thousand, "groups").unwrap();
     }
 }

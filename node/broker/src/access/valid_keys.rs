@@ -57,7 +57,7 @@ impl AccessControl {
         })?;
         if let Some(keys) = keys.as_mut().filter(|keys| !keys.old.is_empty()) {
             let now_ms = self.majority_time_ms();
-            keys.old.retain(|old| old.until_ms > now_ms || mutants::planted!("old-never-ends"));
+            keys.old.retain(|old| old.until_ms > now_ms);
         }
         Ok(keys)
     }

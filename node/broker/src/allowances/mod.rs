@@ -30,7 +30,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::access::{SharedResource, Team};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -111,7 +110,7 @@ impl Allowances {
     /// Counts all of an addition until the next survey, or refuses it.
     fn admit(&self, teams: &KnownTeams, addition: &Addition<'_>) -> Result<(), Failure> {
         let added = || addition.amounts.iter().copied().filter(|(_, amount)| *amount > 0);
-        if added().next().is_none() || mutants::planted!("allowances-unlimited") {
+        if added().next().is_none() {
             return Ok(());
         }
         let mut counted = self.counted.lock();

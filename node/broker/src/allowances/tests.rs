@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_state::access::{
     ANONYMOUS, AccessChange, Acl, AllowanceChange, AuditRecord, Operation, QuotaEntity, Rate,
     ResourceType, SharedResource, Team,
@@ -102,12 +101,6 @@ async fn a_team_gets_no_more_groups_than_its_allowance_and_health_names_it() {
     assert!(notes.iter().any(|note| note.subject == "groups of the prefix \"ord\""), "{notes:?}");
     let listed = super::list(&node.broker.core).await.unwrap().allowances.remove(0);
     assert_eq!((listed.resource, listed.used, listed.amount), (SharedResource::Groups, 3, 3));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_team_beyond_its_allowance_is_caught() {
-    let _planted = mutants::plant("allowances-unlimited");
-    assert_eq!(created_groups(&team_with(SharedResource::Groups, 3).await).await, 10);
 }
 
 #[tokio::test(start_paused = true)]

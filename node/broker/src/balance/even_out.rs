@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::NodeId;
 
 /// What a node carries.
@@ -48,7 +47,6 @@ pub(super) fn even_out(
 ) {
     let sum = |of: fn(&NodeLoad) -> u64| loads.values().map(|it| of(it) as f64).sum::<f64>();
     let margin = tolerance.margin * sum(|it| it.weight) / sum(|it| it.capacity);
-    let margin = if mutants::planted!("balance-flaps") { 0.0 } else { margin };
     let mut order: Vec<(NodeId, &mut NodeLoad)> =
         loads.iter_mut().map(|(id, it)| (*id, it)).collect();
     // What has failed is tried again only after all else, or racks would make each move a search.

@@ -114,7 +114,7 @@ fn small_changes_of_size_move_nothing() {
     let could_go =
         |it: &&mut ShardFacts| it.nodes.contains(&fullest) && !it.nodes.contains(&emptiest);
     view.shards.iter_mut().filter(could_go).for_each(|it| it.bytes += GIB / 20);
-    holds_unless("balance-flaps", || plan(view.clone()).moves.is_empty());
+    assert!(plan(view).moves.is_empty(), "a small change of size moves a replica");
 }
 
 #[test]

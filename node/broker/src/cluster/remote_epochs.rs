@@ -31,8 +31,7 @@ impl RemoteEpoch {
         let is_same = (self.term, Some(self.node)) == (location.term, location.leader);
         let is_newest =
             self.raises >= location.epoch_raises || mutants::planted!("raised-epoch-unreported");
-        let is_of_shard = self.shard == shard || mutants::planted!("epoch-of-another-shard");
-        is_of_shard
+        self.shard == shard
             && location.leader.is_some()
             && (self.term > location.term || (is_same && is_newest))
     }
@@ -118,6 +117,6 @@ mod tests {
 
     #[test]
     fn an_epoch_is_asked_for_again_after_a_move_to_a_shard_with_a_lower_term() {
-        mutants::holds_unless("epoch-of-another-shard", || !KNOWN.covers(ShardId(2), &led(1, 0)));
+        assert!(!KNOWN.covers(ShardId(2), &led(1, 0)), "the epoch is another shard's");
     }
 }

@@ -2,7 +2,6 @@
 
 use tokio::time::Instant;
 use waymark_macros::async_impl;
-use waymark_node_base::mutants;
 use waymark_node_consensus::{EraseRequest, ErasedShard};
 use waymark_node_state::Catalog;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -74,7 +73,7 @@ impl ErasureAdmin for Broker {
             Some((ending, Vec::from_iter(shards)))
         };
         let (ending, touched) = core.catalog(of_topic)?.ok_or_else(gone)?;
-        if let Some(moving) = ending.filter(|_| !mutants::planted!("erasure-overlooks-move")) {
+        if let Some(moving) = ending {
             return Ok(Some(format!("move {} has yet to free a copy of its partition", moving.id)));
         }
         let mut shards = Vec::new();

@@ -124,18 +124,13 @@ impl Pass<'_> {
         let Removals { mut offsets, tallies, first_tombstone, first_unreadable } =
             find_removals(self, log, scratch, self.now_ms()?).await?;
         let mut revision = log.compaction.revision;
-        let mark_clean = |revision, time_ms| {
-            let pass = FinishedPass { next: log.end(), time_ms, first_tombstone, first_unreadable };
-            CompactionStep::MarkClean { revision, pass }
-        };
-        if mutants::planted!("mark-before-swap") {
-            self.propose(mark_clean(revision, self.mark_time_ms()?)).await?;
-        }
         for run in log.rewrites(&tallies) {
             rewrite(self, log, (&log.segments[run], revision), &mut offsets).await?;
             revision = revision.wrapping_add(1);
         }
-        self.propose(mark_clean(revision, self.mark_time_ms()?)).await?;
+        let time_ms = self.mark_time_ms()?;
+        let pass = FinishedPass { next: log.end(), time_ms, first_tombstone, first_unreadable };
+        self.propose(CompactionStep::MarkClean { revision, pass }).await?;
         self.compute(move || drop(offsets)).await;
         Ok(tallies.iter().map(|tally| tally.removed).sum())
     }

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
-use waymark_node_base::mutants;
 use waymark_node_consensus::{DiskFull, ProposeError, Shard};
 use waymark_node_state::compaction::{CompactionEntry, CompactionStep, RewrittenBatch};
 use waymark_node_state::{Command, Refusal, Reply};
@@ -134,7 +133,7 @@ impl<'a> Pass<'a> {
         sleep_until(self.next_entry).await;
         let began = Instant::now();
         // Rewrites lengthen the log and outdate manifests, so a pull might never end.
-        while !mutants::planted!("rewrite-outruns-pull") {
+        loop {
             let now = self.shard.store().served_bytes();
             if std::mem::replace(&mut self.served, now) == now {
                 break;

@@ -5,7 +5,6 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_macros::async_impl;
-use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::groups::{
     Actor, ChangeKind, ClassicJoin, ExpelCause, Group, GroupChange, GroupReset, Member, MemberId,
@@ -47,7 +46,6 @@ impl GroupCoordinator for Broker {
         shard.read(|state| {
             state.group(group).is_some_and(|group| group.awaits_partitions(member))
                 || eager::is_rebalancing(&self.core, state, group)
-                    && !mutants::planted!("eager-member-answered-early")
         })
     }
 

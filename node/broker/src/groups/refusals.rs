@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::command::{CommitOffsets, Committer};
 use waymark_node_state::groups::{Actor, Group};
@@ -70,7 +69,7 @@ impl CommitAttempt {
             });
         }
         let mut by_topic: BTreeMap<TopicId, BTreeSet<PartitionId>> = BTreeMap::new();
-        for at in refused.into_iter().filter(|_| !mutants::planted!("refusal-leaves-no-trace")) {
+        for at in refused {
             by_topic.entry(at.topic).or_default().insert(at.partition);
         }
         for (id, partitions) in by_topic.into_iter().take(MOST_REFUSALS) {

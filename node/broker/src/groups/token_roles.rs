@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::groups::MemberId;
 
@@ -32,8 +31,7 @@ impl BrokerCore {
         group: &str,
         members: impl Iterator<Item = &'a MemberId>,
     ) -> BTreeMap<MemberId, TokenRoles> {
-        let tokens_give_none = self.options.auth.oidc_roles_claim.is_empty()
-            || mutants::planted!("new-coordinator-forgets-roles");
+        let tokens_give_none = self.options.auth.oidc_roles_claim.is_empty();
         let present = self.coordination.present.lock();
         let group = present.values().find_map(|groups| groups.get(group));
         let known = members.filter_map(|member| {

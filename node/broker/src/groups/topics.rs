@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
-use waymark_node_base::mutants;
 use waymark_node_state::access::is_audit_topic_id;
 use waymark_node_state::catalog::{TopicEntry, TopicPhase};
 use waymark_node_state::groups::{Group, Join, Subscription, TopicFacts};
@@ -57,8 +56,7 @@ impl BrokerCore {
             let meant = catalog.topics().filter(|topic| {
                 subscription.names.contains(&topic.name)
                     || pattern.as_ref().is_some_and(|regex| regex.is_match(&topic.name))
-                        && (!is_audit_topic_id(topic.id)
-                            || mutants::planted!("pattern-matches-audit"))
+                        && !is_audit_topic_id(topic.id)
             });
             let is_readable = |topic: &&TopicEntry| {
                 let (settings, access) = (&self.options.auth, catalog.access());

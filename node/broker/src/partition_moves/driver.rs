@@ -6,7 +6,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use waymark_macros::boxed;
 use waymark_node_base::coverage_marks::mark;
-use waymark_node_base::mutants;
 use waymark_node_consensus::{PartitionMoveReport, Shard};
 use waymark_node_state::catalog::PartitionMove;
 use waymark_node_state::command::PartitionMoveChange;
@@ -115,7 +114,7 @@ impl MoveDriver<'_> {
     }
 
     async fn abandon(&self) -> Result<(), MoveObstacle> {
-        if self.steps.has_target()? && !mutants::planted!("cancelled-copy-stays") {
+        if self.steps.has_target()? {
             self.steps.in_target(PartitionMoveStep::Drop).await?;
         }
         self.steps.change_catalog(PartitionMoveChange::End).await?;
@@ -158,7 +157,7 @@ impl MoveDriver<'_> {
         if target.leader.is_none() || target.in_sync.len() < target.voters.len() {
             return Err(MoveObstacle::OutOfSync(steps.target));
         }
-        if steps.source.store().is_held() && !mutants::planted!("freeze-under-backup") {
+        if steps.source.store().is_held() {
             return Err(MoveObstacle::Held(steps.source.id()));
         }
         self.check_no_transaction().await?;

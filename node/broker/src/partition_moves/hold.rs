@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_state::moves::{MovePhase, PartitionMoveStep};
 
 use super::steps::MoveSteps;
@@ -31,7 +30,7 @@ impl TransactionHold {
         let (mut blocks_since, mut rest) = (None, 1);
         loop {
             sleep(POLL_INTERVAL).await;
-            if steps.phase() != Some(MovePhase::Blocking) || mutants::planted!("hold-never-ends") {
+            if steps.phase() != Some(MovePhase::Blocking) {
                 blocks_since = None;
             } else if blocks_since.get_or_insert_with(Instant::now).elapsed() >= pause {
                 // Random, or two moves that wait for each other's transactions would meet again.

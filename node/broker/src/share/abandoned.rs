@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::timeout;
-use waymark_node_base::mutants;
 use waymark_node_consensus::ShareMemberStep;
 use waymark_node_state::Feature;
 use waymark_node_state::share::CountedOutcome;
@@ -42,8 +41,7 @@ async fn write_failures(
     abandoned: Vec<AbandonedLock>,
 ) {
     // The leader notices a lost quorum only after a while, and a hung disk not at all.
-    let is_writable =
-        timeout(OUTAGE, flush(&core, &leader)).await.is_ok() || mutants::planted!("outage-counts");
+    let is_writable = timeout(OUTAGE, flush(&core, &leader)).await.is_ok();
     let Some(settings) = leader.settings(&core).ok().filter(|_| is_writable) else {
         return leader.end_claims(epoch, |locks, _| {
             abandoned.into_iter().for_each(|ended| locks.claims.remove(ended.offsets));
@@ -64,7 +62,6 @@ async fn outcome(
     if lock.is_last_attempt
         && (2..=settings.delivery_limit).contains(&lock.delivery_count)
         && core.is_active(Feature::ShareOutcomes)
-        && !mutants::planted!("crash-blames-all")
     {
         let within = lock.since.elapsed() + CRASH_SPREAD;
         let ask = ShareMemberStep::Ask { except: leader.key.at, within };

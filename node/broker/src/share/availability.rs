@@ -79,7 +79,7 @@ impl ShareView<'_> {
 
     /// Returns the first offset whose delay is not known to be over.
     pub(super) fn due_end(&self) -> i64 {
-        if self.settings.delay.is_zero() || mutants::planted!("delay-ignored") {
+        if self.settings.delay.is_zero() {
             return i64::MAX;
         }
         self.locks.due.for_delay(self.settings.delay).end.max(self.share.end)

@@ -243,7 +243,7 @@ async fn is_stored_or_fence(core: &BrokerCore, batch: &LetterBatch) -> Result<bo
     let done = core.consensus.propose_anywhere(shard, Command::Share(entry), deadline).await;
     match done.map_err(|error| unproposed(&error))?.reply {
         Reply::Done => Ok(false),
-        Reply::Refused(Refusal::DuplicateSequence) => Ok(!mutants::planted!("stored-letter-moves")),
+        Reply::Refused(Refusal::DuplicateSequence) => Ok(true),
         Reply::Refused(refusal) => Err(refused(&refusal)),
         _ => Err(unexpected()),
     }

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::share::{ShareKey, SharePartition, ShareStart};
 use waymark_node_state::{LeaderId, ShardState};
@@ -69,8 +68,7 @@ impl ShareLeaders {
     /// Forgets ended leaderships, and unused leaders of share partitions that do not exist.
     pub(super) fn evict(&self) {
         self.by_key.lock().retain(|_, leader| {
-            // The bug strikes while a call uses the leader, and so keeps it here.
-            let is_used = Arc::strong_count(leader) > 1 || mutants::planted!("locks-outlast-move");
+            let is_used = Arc::strong_count(leader) > 1;
             leader.is_current() && (is_used || leader.start().is_some())
         });
     }
@@ -134,8 +132,7 @@ impl ShareLeader {
     pub(super) fn is_current(&self) -> bool {
         let is_same = |state: &ShardState| {
             state.last_leader() == Some(self.id)
-                && (generation_of(state, self.key.at) == Some(self.generation)
-                    || mutants::planted!("locks-outlast-move"))
+                && generation_of(state, self.key.at) == Some(self.generation)
         };
         self.shard.leadership().ready && self.shard.read(is_same)
     }

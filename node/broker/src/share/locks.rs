@@ -274,7 +274,7 @@ impl Locks {
             let had_others = lock.is_last_attempt && self.is_busy(member, lock.since.elapsed());
             self.abandoned_at.insert(member.clone(), Instant::now());
             self.isolated.take_if(|isolated| isolated == member);
-            if !lock.is_excused || mutants::planted!("outage-counts") {
+            if !lock.is_excused {
                 self.claims.insert(offsets.clone(), Claim::Settling);
                 abandoned.push(AbandonedLock { offsets, lock, had_others });
             }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use waymark_node_base::mutants;
 use waymark_node_consensus::{Shard, ShareLocks, ShareMemberCall, ShareMemberStep};
 use waymark_node_state::groups::{Group, GroupChange};
 use waymark_proto::ids::{NodeId, ShardId};
@@ -49,7 +48,7 @@ pub(crate) fn expulsions(shard: &Shard, group: &str, change: &GroupChange) -> Ve
 
 /// Makes calls in the background. At a node that does not answer, the locks expire as usual.
 pub(crate) fn announce(core: &BrokerCore, calls: Vec<ShareMemberCall>) {
-    if calls.is_empty() || mutants::planted!("expelled-keeps-locks") {
+    if calls.is_empty() {
         return;
     }
     let calls: Arc<[ShareMemberCall]> = calls.into();

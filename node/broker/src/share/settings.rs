@@ -115,7 +115,6 @@ impl GroupSettings {
     /// Returns whether a delivery needs a member that holds no other record at any node.
     pub(super) fn is_isolated(&self, delivery_count: u16) -> bool {
         (2..delivery_count).contains(&self.delivery_limit)
-            && !mutants::planted!("extra-attempt-not-isolated")
     }
 
     /// Returns whether a delivery comes without other records. A record that kills its consumer

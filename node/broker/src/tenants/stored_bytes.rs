@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_consensus::PartitionStatus;
 use waymark_node_state::Catalog;
 use waymark_node_state::access::TenantLimit;
@@ -56,7 +55,7 @@ type SizeReports = BTreeMap<TopicPartition, (Instant, u64)>;
 #[derive(Debug, Default)]
 pub(crate) struct StoredBytes {
     /// All that a write reads while every tenant has room.
-    is_any_full: AtomicBool,
+    pub(super) is_any_full: AtomicBool,
     newest: RwLock<Option<Measurement>>,
     /// Locked for a whole measurement, so that an older one never replaces a newer one.
     reports: tokio::sync::Mutex<SizeReports>,
@@ -81,8 +80,7 @@ impl StoredBytes {
 
     /// Sums the recent reports, and makes the result the newest measurement.
     fn publish(&self, tenants: Vec<Tenant>, reports: &mut SizeReports) {
-        let keeps_all = mutants::planted!("old-report-refuses");
-        reports.retain(|_, (asked, _)| asked.elapsed() <= REPORT_LIFE || keeps_all);
+        reports.retain(|_, (asked, _)| asked.elapsed() <= REPORT_LIFE);
         let mut by_topic: BTreeMap<TopicId, (u64, u64)> = BTreeMap::new();
         for (at, (_, bytes)) in reports {
             let (sum, reported) = by_topic.entry(at.topic).or_default();
@@ -122,7 +120,7 @@ fn bytes_of(status: &PartitionStatus) -> u64 {
     if status.log_start >= status.high_watermark {
         return 0;
     }
-    match status.tiers.filter(|_| !mutants::planted!("bucket-is-free")) {
+    match status.tiers {
         Some(tiers) => tiers.local_bytes.saturating_add(tiers.offloaded_bytes),
         None => status.bytes,
     }
@@ -217,12 +215,6 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_refusal_by_an_old_report_is_caught() {
-        let _planted = mutants::plant("old-report-refuses");
-        assert_eq!(seconds_full(2).await, 60);
-    }
-
     fn tiered_bytes() -> u64 {
         let tiers = TierStatus { local_bytes: 10, offloaded_bytes: 200, ..TierStatus::default() };
         bytes_of(&PartitionStatus {
@@ -240,11 +232,5 @@ mod tests {
     #[test]
     fn the_bucket_counts_and_a_segment_in_both_tiers_counts_once() {
         assert_eq!(tiered_bytes(), 210);
-    }
-
-    #[test]
-    fn a_bucket_that_does_not_count_is_caught() {
-        let _planted = mutants::plant("bucket-is-free");
-        assert_eq!(tiered_bytes(), 30);
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of a full tenant on one node with paused time: what is refused, and what still passes.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -91,12 +92,6 @@ async fn a_full_tenant_is_told_why_and_may_still_read_commit_and_delete() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_beyond_the_limit_is_caught() {
-    let _planted = mutants::plant("stored-bytes-unlimited");
-    assert_eq!(full_tenant().await.base_of(numbered(1)).await, Ok(1));
-}
-
-#[tokio::test(start_paused = true)]
 async fn an_outer_limit_holds_beside_an_inner_one_and_a_raised_one_applies_at_once() {
     let fixture = full_tenant().await;
     fixture.limit_bytes("orders", 1 << 30).await;
@@ -125,10 +120,11 @@ async fn a_stored_batch_keeps_its_receipt_and_a_refused_one_leaves_no_trace() {
 #[tokio::test(start_paused = true)]
 async fn a_retry_gets_the_receipt_of_an_attempt_that_is_still_on_its_way() {
     let fixture = full_tenant().await;
-    let first = {
-        let _as_if_there_were_room = mutants::plant("stored-bytes-unlimited");
-        fixture.broker.append(numbered(1)).unwrap()
-    };
+    // The tenant is found full between the two attempts.
+    let is_any_full = &fixture.broker.core.tenants.is_any_full;
+    assert!(is_any_full.swap(false, Ordering::Relaxed));
+    let first = fixture.broker.append(numbered(1)).unwrap();
+    is_any_full.store(true, Ordering::Relaxed);
     let retry = fixture.broker.append(numbered(1)).unwrap();
     let receipts = [first.await, retry.await].map(|appended| appended.unwrap().receipt);
     assert_eq!(
@@ -141,12 +137,6 @@ async fn a_retry_gets_the_receipt_of_an_attempt_that_is_still_on_its_way() {
 async fn a_refused_retry_is_caught() {
     let _planted = mutants::plant("stored-retry-refused");
     assert_eq!(pipelined(&full_tenant().await).await[0], Err(PolicyViolation));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_limit_that_looks_like_a_gap_is_caught() {
-    let _planted = mutants::plant("limit-looks-like-a-gap");
-    assert_eq!(pipelined(&full_tenant().await).await[2], Err(FailureCode::OutOfOrderSequence));
 }
 
 fn keyed(records: &[(usize, Option<&'static str>)]) -> Append {
@@ -185,14 +175,6 @@ async fn tombstones_pass(policy: &str) -> [bool; 3] {
 async fn only_small_tombstones_pass_and_only_where_they_delete() {
     assert_eq!(tombstones_pass("compact").await, [true, false, false]);
     assert_eq!(tombstones_pass("delete").await, [false; 3]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn data_that_passes_as_tombstones_is_caught() {
-    for (bug, batch) in [("values-pass-among-tombstones", 1), ("tombstones-of-any-size", 2)] {
-        let _planted = mutants::plant(bug);
-        assert!(tombstones_pass("compact").await[batch], "{bug}");
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -62,9 +62,7 @@ impl RetryProbe {
         let is_new = match of_header.code {
             // Without an offset, the condition is that of a transaction.
             FailureCode::ConditionFailed => of_header.actual.is_some(),
-            FailureCode::OutOfOrderSequence | FailureCode::UnknownProducer => {
-                !mutants::planted!("limit-looks-like-a-gap")
-            }
+            FailureCode::OutOfOrderSequence | FailureCode::UnknownProducer => true,
             _ => false,
         };
         if is_new { *self.0 } else { of_header }
@@ -90,14 +88,9 @@ impl ReachedLimit {
         if records == 0 || received.is_control() {
             return received.payload.len() <= TOMBSTONE_BYTES;
         }
-        let is_small = received.payload.len() <= records.saturating_mul(TOMBSTONE_BYTES)
-            || mutants::planted!("tombstones-of-any-size");
+        let is_small = received.payload.len() <= records.saturating_mul(TOMBSTONE_BYTES);
         let deletes = |record: RawRecord<'_>| record.is_tombstone && record.key.is_some();
-        let has_only_tombstones =
-            |unpacked: UnpackedBatch| match mutants::planted!("values-pass-among-tombstones") {
-                true => unpacked.records().any(deletes),
-                false => unpacked.records().all(deletes),
-            };
+        let has_only_tombstones = |unpacked: UnpackedBatch| unpacked.records().all(deletes);
         self.is_compacted && is_small && UnpackedBatch::new(received).is_ok_and(has_only_tombstones)
     }
 
@@ -135,7 +128,7 @@ impl BrokerCore {
         batches: impl IntoIterator<Item = &'a Bytes>,
     ) -> Result<(), Failure> {
         crate::allowances::check_segment_files(self, topic)?;
-        if !self.tenants.is_any_full() || mutants::planted!("stored-bytes-unlimited") {
+        if !self.tenants.is_any_full() {
             return Ok(());
         }
         match self.catalog(|catalog| self.reached_limit(catalog, topic))? {

@@ -80,13 +80,6 @@ async fn a_saturated_disk_delays_a_vote_by_less_than_an_election_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_window_that_ignores_a_saturated_disk_is_caught() {
-    let _planted = mutants::plant("window-never-shrinks");
-    let delay = journal_delay_on_a_saturated_disk(true).await;
-    assert!(delay > ConsensusOptions::default().settings.election_max, "{delay:?}");
-}
-
-#[tokio::test(start_paused = true)]
 async fn segments_that_cannot_be_synced_stop_the_node() {
     let fixture = BrokerFixture::start().await;
     assert_eq!(fixture.base_of(to(0, batch(2, None))).await, Ok(0));

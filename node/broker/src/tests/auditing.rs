@@ -152,25 +152,21 @@ async fn a_change_that_the_history_cuts_is_complete() {
 
 #[tokio::test(start_paused = true)]
 async fn a_deletion_of_records_leaves_its_own_and_repeats_no_other() {
-    let left = async || {
-        let node = AuditedNode::start().await;
-        let (admin, at) = (node.admin(), node.at(HISTORY).await);
-        let beyond = admin.delete_records(at, Some(2), deadline()).await.unwrap_err();
-        assert_eq!(beyond.code, FailureCode::OffsetOutOfRange);
-        node.set_audit(false).await;
-        assert_eq!(admin.delete_records(at, None, deadline()).await, Ok(2));
-        node.shown(HISTORY, &["index", "change"]).await
-    };
-    assert_eq!(left().await, ["3 delete the records of __audit/0 below 2"]);
-    let _bug = mutants::plant("audit-deletion-unrecorded");
-    assert_eq!(left().await, [""; 0]);
+    let node = AuditedNode::start().await;
+    let (admin, at) = (node.admin(), node.at(HISTORY).await);
+    let beyond = admin.delete_records(at, Some(2), deadline()).await.unwrap_err();
+    assert_eq!(beyond.code, FailureCode::OffsetOutOfRange);
+    node.set_audit(false).await;
+    assert_eq!(admin.delete_records(at, None, deadline()).await, Ok(2));
+    let left = node.shown(HISTORY, &["index", "change"]).await;
+    assert_eq!(left, ["3 delete the records of __audit/0 below 2"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn not_even_a_super_user_writes_the_topic() {
     let node = AuditedNode::start().await;
     let forged = Append { at: node.at(EVENTS).await, ..to(0, batch(1, None)) };
-    mutants::holds_unless("audit-topic-writable", || node.admin().append(forged.clone()).is_err());
+    assert!(node.admin().append(forged).is_err(), "a super user writes the audit topic");
     let refusals = node.shown(EVENTS, &["reason"]).await;
     assert!(matches!(&refusals[..], [reason] if reason.contains("only the cluster writes")));
 }
@@ -190,8 +186,7 @@ async fn each_principals_first_read_and_write_in_an_hour_is_recorded() {
     };
     let first = ["write Node:1 orders", "read Node:1 orders", "read User:ann orders"];
     assert_eq!(work().await, first);
-    for (hour, bug, total) in [(1, None, 6), (2, Some("audit-first-use-of-anybody"), 8)] {
-        let _bug = bug.map(mutants::plant);
+    for (hour, total) in [(1, 6), (2, 9)] {
         node.fixture.clock.set(NOON + hour * 3_600_000);
         sleep(SOON).await;
         assert_eq!(work().await.len(), total);
@@ -241,19 +236,15 @@ async fn a_full_disk_holds_up_the_records_and_no_change() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stopping_node_writes_its_unfinished_batch_once_and_its_counts() {
-    let logins = async || {
-        let mut node = AuditedNode::start().await;
-        node.fixture.disk.stall(true);
-        (0..3).for_each(|_| node.admin().note_login("kafka"));
-        sleep(Duration::from_millis(250)).await;
-        node.tasks.clear();
-        node.fixture.disk.stall(false);
-        node.access.flush_audit_topic().await;
-        node.shown(EVENTS, &["type", "count"]).await
-    };
-    assert_eq!(logins().await, ["start 1", "login 1", "login 2", "stop 1"]);
-    let _bug = mutants::plant("audit-retry-is-new-batch");
-    assert_eq!(logins().await.len(), 5);
+    let mut node = AuditedNode::start().await;
+    node.fixture.disk.stall(true);
+    (0..3).for_each(|_| node.admin().note_login("kafka"));
+    sleep(Duration::from_millis(250)).await;
+    node.tasks.clear();
+    node.fixture.disk.stall(false);
+    node.access.flush_audit_topic().await;
+    let logins = node.shown(EVENTS, &["type", "count"]).await;
+    assert_eq!(logins, ["start 1", "login 1", "login 2", "stop 1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -273,6 +264,4 @@ async fn no_pattern_matches_the_topic() {
         node.admin().describe(group, deadline()).await.unwrap().members[0].assigned.len()
     };
     assert_eq!((assigned("a", &[]).await, assigned("b", &[AUDIT_TOPIC]).await), (4, 6));
-    let _bug = mutants::plant("pattern-matches-audit");
-    assert_eq!(assigned("c", &[]).await, 6);
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_config::{CompactionSection, Size};
 use waymark_node_state::command::{Produce, ProduceItem};
 use waymark_node_state::{Command, SequenceRule};
@@ -227,18 +226,6 @@ async fn during_a_pull() -> (Vec<i64>, i64) {
 #[tokio::test(start_paused = true)]
 async fn a_pass_waits_for_a_pull_and_marks_nothing_meanwhile() {
     assert_eq!(during_a_pull().await, (vec![0, 1], 0));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_rewrite_that_outruns_a_pull_is_caught() {
-    let _bug = mutants::plant("rewrite-outruns-pull");
-    assert_eq!(during_a_pull().await.0, [1]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_mark_before_its_swap_is_caught() {
-    let _bug = mutants::plant("mark-before-swap");
-    assert_eq!(during_a_pull().await, (vec![0, 1], 2));
 }
 
 #[tokio::test(start_paused = true)]

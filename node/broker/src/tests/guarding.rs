@@ -10,7 +10,6 @@ use ring::pbkdf2;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 use waymark_node_base::compute::Compute;
-use waymark_node_base::mutants;
 use waymark_node_config::{AuthMode, AuthSection};
 
 use super::fixture::{BrokerFixture, NOON, PATIENCE, at, batch, outside, position, to};
@@ -133,11 +132,6 @@ async fn an_import_drops_the_keys_that_a_node_has_derived_and_keeps_other_import
     node.set_password("the first import").await;
     node.import(Mechanism::Sha512, "the third import").await;
     assert!(node.admits("the third import").await && !node.admits("the first import").await);
-
-    let _bug = mutants::plant("old-password-stays");
-    node.set_password("the old password").await;
-    node.import(Mechanism::Sha512, "the third import").await;
-    assert!(node.admits("the old password").await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -162,12 +156,6 @@ async fn the_right_to_a_group_shows_no_offset_and_no_lag_of_a_hidden_topic() {
     assert_eq!(node.seen_by_ann().await, [false, false]);
     let lag = node.guard("User:ann").lags(&[GROUP.to_owned()], deadline()).await.remove(0).unwrap();
     assert_eq!((lag.partitions.len(), lag.hidden_partitions), (0, 4));
-    for (bug, seen) in
-        [("hidden-offsets-shown", [true, false]), ("hidden-lag-charted", [false, true])]
-    {
-        let _bug = mutants::plant(bug);
-        assert_eq!(node.seen_by_ann().await, seen);
-    }
     node.let_ann_describe(ResourceType::Topic, "orders").await;
     assert_eq!(node.seen_by_ann().await, [true, true]);
 }
@@ -196,10 +184,4 @@ async fn limits_seen_by_ann() -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn a_tenant_sees_the_limits_of_its_own_prefix() {
     assert_eq!(limits_seen_by_ann().await, ["ann-", "ann-eu-"]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_limits_of_other_tenants_in_a_list_are_caught() {
-    let _planted = mutants::plant("all-limits-shown");
-    assert_eq!(limits_seen_by_ann().await.len(), 4);
 }

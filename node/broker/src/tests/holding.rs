@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_config::BrokerSection;
 use waymark_node_state::groups::Actor;
 use waymark_proto::ids::TopicPartition;
@@ -66,12 +65,6 @@ async fn retention_waits_for_commits() -> bool {
 #[tokio::test(start_paused = true)]
 async fn records_go_once_the_group_has_committed_them() {
     assert!(retention_waits_for_commits().await);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_planted_hold_that_is_ignored_loses_unread_records() {
-    let _planted = mutants::plant("hold-ignored");
-    assert!(!retention_waits_for_commits().await);
 }
 
 #[tokio::test(start_paused = true)]

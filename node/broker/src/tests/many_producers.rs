@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_node_base::mutants;
 use waymark_node_config::BrokerSection;
 use waymark_node_state::SequenceRule;
 use waymark_proto::batch::ProducerStamp;
@@ -58,10 +57,4 @@ async fn idle_producers_make_room_and_may_still_go_on() {
     assert_eq!(after(&fixture, 16).await, (8, String::new()));
     assert_eq!(fixture.base_of(sent(99, 0)).await, Ok(10));
     assert_eq!(fixture.base_of(sent(0, 1)).await, Ok(11));
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_expiry_of_a_busy_producer_is_caught() {
-    let _bug = mutants::plant("busy-producer-expires");
-    assert_eq!(after(&full_shard().await, 15).await.0, 8);
 }

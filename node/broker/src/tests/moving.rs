@@ -17,7 +17,6 @@ use waymark_proto::failure::FailureCode;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use super::fixture::{BrokerFixture, TOPIC, at, batch, change, from, limits, sized, to};
-use super::queues::holds_unless;
 use crate::admin::{
     AtomicRequest, BackupAdmin, ErasureAdmin, ErasureScope, InitRequest, KeyErasure,
     TransactionAdmin, TransactionalProducer,
@@ -130,141 +129,127 @@ async fn a_partition_moves_away_and_back_and_has_the_same_bytes_after_a_restart(
 
 #[tokio::test(start_paused = true)]
 async fn a_throttled_move_that_is_cancelled_leaves_no_copy() {
-    holds_unless("cancelled-copy-stays", async || {
-        let node = two_shards(&[]).await;
-        for _ in 0..30 {
-            node.append(to(0, sized(1, 1_000, None))).await.unwrap();
-        }
-        node.change_moves(PartitionMoveChange::Throttle(Some(2_000))).await;
-        node.move_to(OTHER).await;
-        assert_eq!(node.phase_in(OTHER), Some(MovePhase::Arriving));
-        node.change_moves(PartitionMoveChange::Cancel { topic: TOPIC, partition: None }).await;
-        assert_eq!((node.home(), node.phase_in(FIRST)), (FIRST, Some(MovePhase::Stayed)));
-        node.phase_in(OTHER) == Some(MovePhase::Dropped)
-    })
-    .await;
+    let node = two_shards(&[]).await;
+    for _ in 0..30 {
+        node.append(to(0, sized(1, 1_000, None))).await.unwrap();
+    }
+    node.change_moves(PartitionMoveChange::Throttle(Some(2_000))).await;
+    node.move_to(OTHER).await;
+    assert_eq!(node.phase_in(OTHER), Some(MovePhase::Arriving));
+    node.change_moves(PartitionMoveChange::Cancel { topic: TOPIC, partition: None }).await;
+    assert_eq!((node.home(), node.phase_in(FIRST)), (FIRST, Some(MovePhase::Stayed)));
+    assert_eq!(node.phase_in(OTHER), Some(MovePhase::Dropped));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_move_waits_for_a_backup() {
-    holds_unless("freeze-under-backup", async || {
-        let node = two_shards(&[]).await;
-        let held = node.broker.hold_checkpoint(FIRST, change().deadline).await.unwrap();
-        node.move_to(OTHER).await;
-        let has_waited = node.home() == FIRST;
-        drop(held);
-        sleep(SECOND).await;
-        has_waited && node.home() == OTHER
-    })
-    .await;
+    let node = two_shards(&[]).await;
+    let held = node.broker.hold_checkpoint(FIRST, change().deadline).await.unwrap();
+    node.move_to(OTHER).await;
+    let has_waited = node.home() == FIRST;
+    drop(held);
+    sleep(SECOND).await;
+    assert!(has_waited && node.home() == OTHER, "the move waits for the backup, and then ends");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_move_keeps_a_new_transaction_out_only_for_its_pause_and_ends_after_the_open_ones() {
-    holds_unless("hold-never-ends", async || {
-        let node = two_shards(&[]).await;
-        let (first, second) =
-            (node.transactional("first").await, node.transactional("second").await);
-        node.write_in(node.prepare(&first).await).await.unwrap();
-        node.move_to(OTHER).await;
-        assert_eq!(node.write_in(node.prepare(&second).await).await, Err(FailureCode::NoLeader));
-        sleep(4 * SECOND).await;
-        let is_let_in = node.write_in(node.prepare(&second).await).await.is_ok();
-        assert_eq!(node.home(), FIRST);
-        for id in ["first", "second"] {
-            node.broker.abort_transaction(id, None, change().deadline).await.unwrap();
-        }
-        sleep(SECOND).await;
-        is_let_in && node.home() == OTHER
-    })
-    .await;
+    let node = two_shards(&[]).await;
+    let (first, second) = (node.transactional("first").await, node.transactional("second").await);
+    node.write_in(node.prepare(&first).await).await.unwrap();
+    node.move_to(OTHER).await;
+    assert_eq!(node.write_in(node.prepare(&second).await).await, Err(FailureCode::NoLeader));
+    sleep(4 * SECOND).await;
+    let is_let_in = node.write_in(node.prepare(&second).await).await.is_ok();
+    assert_eq!(node.home(), FIRST);
+    for id in ["first", "second"] {
+        node.broker.abort_transaction(id, None, change().deadline).await.unwrap();
+    }
+    sleep(SECOND).await;
+    assert!(is_let_in && node.home() == OTHER, "the pause ends, and then the move");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_transaction_that_has_added_a_partition_before_its_move_ends_in_the_new_shard() {
-    for bug in ["write-follows-partition", "new-shard-gets-no-marker"] {
-        holds_unless(bug, async || {
-            let node = two_shards(&[]).await;
-            let producer = node.transactional("job").await;
-            let early = node.prepare(&producer).await;
-            node.move_to(OTHER).await;
-            if node.write_in(early).await.is_err() {
-                node.write_in(node.prepare(&producer).await).await.unwrap();
-            }
-            node.broker.abort_transaction("job", None, change().deadline).await.unwrap();
-            node.consensus.shard(OTHER).unwrap().read(|state| state.all_open_writes().count()) == 0
-        })
-        .await;
+    let node = two_shards(&[]).await;
+    let producer = node.transactional("job").await;
+    let early = node.prepare(&producer).await;
+    node.move_to(OTHER).await;
+    if node.write_in(early).await.is_err() {
+        node.write_in(node.prepare(&producer).await).await.unwrap();
     }
+    node.broker.abort_transaction("job", None, change().deadline).await.unwrap();
+    assert_eq!(
+        node.consensus.shard(OTHER).unwrap().read(|state| state.all_open_writes().count()),
+        0
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_atomic_write_that_a_move_keeps_out_follows_its_partition() {
-    holds_unless("move-aborts-atomic-write", async || {
-        let node = two_shards(&[]).await;
-        node.write_in(node.prepare(&node.transactional("open").await).await).await.unwrap();
-        node.move_to(OTHER).await;
-        let request = AtomicRequest {
-            producer: node.initialized("atomic").await,
-            batches: vec![(at(0), batch(2, None)), (at(0), batch(1, None))],
-            offsets: None,
-            fingerprint: None,
-        };
-        let end_open_one = async {
-            sleep(SECOND).await;
-            node.broker.abort_transaction("open", None, change().deadline).await.unwrap();
-        };
-        let write = node.broker.write_atomically(request, Instant::now() + 20 * SECOND);
-        let (outcome, ()) = tokio::join!(write, end_open_one);
-        sleep(2 * SECOND).await;
-        let target = node.consensus.shard(OTHER).unwrap();
-        assert_eq!((node.home(), target.read(|state| state.all_open_writes().count())), (OTHER, 0));
-        let receipts = outcome.unwrap().receipts;
-        receipts.is_ok_and(|all| all.iter().map(|receipt| receipt.base_offset).eq([2, 4]))
-    })
-    .await;
+    let node = two_shards(&[]).await;
+    node.write_in(node.prepare(&node.transactional("open").await).await).await.unwrap();
+    node.move_to(OTHER).await;
+    let request = AtomicRequest {
+        producer: node.initialized("atomic").await,
+        batches: vec![(at(0), batch(2, None)), (at(0), batch(1, None))],
+        offsets: None,
+        fingerprint: None,
+    };
+    let end_open_one = async {
+        sleep(SECOND).await;
+        node.broker.abort_transaction("open", None, change().deadline).await.unwrap();
+    };
+    let write = node.broker.write_atomically(request, Instant::now() + 20 * SECOND);
+    let (outcome, ()) = tokio::join!(write, end_open_one);
+    sleep(2 * SECOND).await;
+    let target = node.consensus.shard(OTHER).unwrap();
+    assert_eq!((node.home(), target.read(|state| state.all_open_writes().count())), (OTHER, 0));
+    let receipts = outcome.unwrap().receipts;
+    assert!(
+        receipts.is_ok_and(|all| all.iter().map(|receipt| receipt.base_offset).eq([2, 4])),
+        "both batches are appended, in order"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_change_of_settings_reaches_a_partition_that_was_frozen_meanwhile() {
-    holds_unless("moving-partition-skipped", async || {
-        let node = BrokerFixture::start().await;
-        node.take_steps([PartitionMoveStep::Leave, PartitionMoveStep::Freeze]).await;
-        let ops = vec![("retention.ms".to_owned(), Some("5000".to_owned()))];
-        let keys = KeySet::Original;
-        node.change_catalog(CatalogCommand::AlterTopic {
-            topic: TOPIC,
-            ops,
-            keys,
-            expected_version: None,
-        })
-        .await;
-        sleep(SECOND).await;
-        node.take_steps([PartitionMoveStep::Reopen]).await;
-        sleep(SECOND).await;
-        let phase = node.broker.core.catalog(|catalog| catalog.topic(TOPIC).unwrap().phase);
-        assert_eq!(phase, Ok(TopicPhase::Ready));
-        node.shard().read(|state| state.partition(at(0)).unwrap().settings.retention_ms)
-            == Some(5_000)
+    let node = BrokerFixture::start().await;
+    node.take_steps([PartitionMoveStep::Leave, PartitionMoveStep::Freeze]).await;
+    let ops = vec![("retention.ms".to_owned(), Some("5000".to_owned()))];
+    let keys = KeySet::Original;
+    node.change_catalog(CatalogCommand::AlterTopic {
+        topic: TOPIC,
+        ops,
+        keys,
+        expected_version: None,
     })
     .await;
+    sleep(SECOND).await;
+    node.take_steps([PartitionMoveStep::Reopen]).await;
+    sleep(SECOND).await;
+    let phase = node.broker.core.catalog(|catalog| catalog.topic(TOPIC).unwrap().phase);
+    assert_eq!(phase, Ok(TopicPhase::Ready));
+    assert_eq!(
+        node.shard().read(|state| state.partition(at(0)).unwrap().settings.retention_ms),
+        Some(5_000)
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_reset_waits_until_a_frozen_partition_has_its_floor() {
-    holds_unless("moving-is-final", async || {
-        let node = BrokerFixture::with(limits(), &[("retention.hold.groups", "billing")]).await;
-        node.take_steps([PartitionMoveStep::Leave, PartitionMoveStep::Freeze]).await;
-        let reopening = async {
-            sleep(SECOND).await;
-            node.take_steps([PartitionMoveStep::Reopen]).await;
-        };
-        let floors = [(at(0), 0)];
-        let lowering =
-            node.broker.core.lower_holds("billing", &floors, Instant::now() + 3 * SECOND);
-        futures::join!(lowering, reopening).0.contains_key(&at(0))
-    })
-    .await;
+    let node = BrokerFixture::with(limits(), &[("retention.hold.groups", "billing")]).await;
+    node.take_steps([PartitionMoveStep::Leave, PartitionMoveStep::Freeze]).await;
+    let reopening = async {
+        sleep(SECOND).await;
+        node.take_steps([PartitionMoveStep::Reopen]).await;
+    };
+    let floors = [(at(0), 0)];
+    let lowering = node.broker.core.lower_holds("billing", &floors, Instant::now() + 3 * SECOND);
+    assert!(
+        futures::join!(lowering, reopening).0.contains_key(&at(0)),
+        "the reset has given up on the frozen partition"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -292,16 +277,16 @@ async fn an_erasure_postpones_a_move_and_no_shard_has_the_value_afterwards() {
 
 #[tokio::test(start_paused = true)]
 async fn the_files_of_an_erasure_wait_for_the_copy_of_a_cancelled_move() {
-    holds_unless("erasure-overlooks-move", async || {
-        let node = two_shards(&[("cleanup.policy", "compact")]).await;
-        let held = node.broker.hold_checkpoint(FIRST, change().deadline).await.unwrap();
-        node.move_to(OTHER).await;
-        let cancel = PartitionMoveChange::Cancel { topic: TOPIC, partition: None };
-        // The driver is in its pause, and has yet to see the cancellation.
-        node.change_catalog(CatalogCommand::PartitionMove(cancel)).await;
-        let pending = node.broker.erase_files(1, TOPIC, NodeId(1), change().deadline).await;
-        drop(held);
-        pending.unwrap().is_some_and(|why| why.contains("has yet to free a copy"))
-    })
-    .await;
+    let node = two_shards(&[("cleanup.policy", "compact")]).await;
+    let held = node.broker.hold_checkpoint(FIRST, change().deadline).await.unwrap();
+    node.move_to(OTHER).await;
+    let cancel = PartitionMoveChange::Cancel { topic: TOPIC, partition: None };
+    // The driver is in its pause, and has yet to see the cancellation.
+    node.change_catalog(CatalogCommand::PartitionMove(cancel)).await;
+    let pending = node.broker.erase_files(1, TOPIC, NodeId(1), change().deadline).await;
+    drop(held);
+    assert!(
+        pending.unwrap().is_some_and(|why| why.contains("has yet to free a copy")),
+        "the erasure overlooks the copy"
+    );
 }

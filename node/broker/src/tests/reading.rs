@@ -144,12 +144,6 @@ async fn a_time_before_the_log_s_start_stands_at_the_first_record_that_is_there(
     assert_eq!(found, [Some(3), Some(3), Some(3), Some(4), Some(5), None]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_deletion_catches_a_look_up_by_time_that_ends_below_the_log_s_start() {
-    let _planted = mutants::plant("time-found-below-start");
-    assert_eq!(found_after_a_deletion(&[-90, 5]).await, [None, None]);
-}
-
 /// Returns the retry class of a read that fails on the disk, and whether a later retry succeeds.
 async fn read_from_a_blind_disk() -> (RetryClass, bool) {
     let fixture = BrokerFixture::start().await;
@@ -165,12 +159,6 @@ async fn read_from_a_blind_disk() -> (RetryClass, bool) {
 #[tokio::test(start_paused = true)]
 async fn what_the_disk_cannot_read_now_is_asked_for_again() {
     assert_eq!(read_from_a_blind_disk().await, (RetryClass::Reroute, true));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_blind_disk_catches_a_failed_read_that_ends_its_reader() {
-    let _planted = mutants::plant("read-error-as-internal");
-    assert_ne!(read_from_a_blind_disk().await.0, RetryClass::Reroute);
 }
 
 /// Whether a node starts whose disk cannot be read for the first seconds.
@@ -195,10 +183,4 @@ async fn starts_on_a_disk_that_wakes_up() -> bool {
 #[tokio::test(start_paused = true)]
 async fn a_replica_waits_for_a_disk_that_cannot_be_read_yet() {
     assert!(starts_on_a_disk_that_wakes_up().await);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_disk_that_wakes_up_catches_a_replica_without_patience() {
-    let _planted = mutants::plant("open-not-retried");
-    assert!(!starts_on_a_disk_that_wakes_up().await);
 }

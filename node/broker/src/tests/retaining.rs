@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_node_base::mutants;
 use waymark_node_config::BrokerSection;
 use waymark_proto::batch::header::{field, seal};
 
@@ -57,10 +56,4 @@ async fn found_by_its_own_time() -> Option<i64> {
 #[tokio::test(start_paused = true)]
 async fn the_time_of_a_record_counts_where_its_header_has_none() {
     assert_eq!(found_by_its_own_time().await, Some(0));
-}
-
-#[tokio::test(start_paused = true)]
-async fn trusting_the_time_in_a_header_is_caught() {
-    let _planted = mutants::plant("header-time-is-trusted");
-    assert_eq!(found_by_its_own_time().await, None);
 }

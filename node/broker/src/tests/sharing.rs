@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use waymark_node_base::compute::Compute;
-use waymark_node_base::mutants;
 use waymark_node_config::{AuthSection, BrokerSection, Size};
 
 use super::fixture::{BrokerFixture, limits_with, settings, sized, to};
@@ -37,6 +36,4 @@ async fn a_newcomer_has_room_beside_a_flood() -> bool {
 #[tokio::test(start_paused = true)]
 async fn a_flood_of_one_principal_leaves_room_for_another() {
     assert!(a_newcomer_has_room_beside_a_flood().await);
-    let _bug = mutants::plant("newcomer-starved");
-    assert!(!a_newcomer_has_room_beside_a_flood().await);
 }

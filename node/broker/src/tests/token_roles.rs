@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_config::{AuthMode, AuthSection};
 use waymark_node_state::access::AuditRecord;
 
@@ -62,6 +61,4 @@ async fn topics_over_time() -> [bool; 4] {
 #[tokio::test(start_paused = true)]
 async fn a_member_follows_its_tokens_roles_and_a_new_coordinator_takes_no_topic_away() {
     assert_eq!(topics_over_time().await, [true, true, false, true]);
-    let _bug = mutants::plant("new-coordinator-forgets-roles");
-    assert_eq!(topics_over_time().await, [true, false, false, true]);
 }

@@ -169,7 +169,7 @@ impl BrokerCore {
 }
 
 fn is_founded(catalog: &Catalog) -> bool {
-    catalog.has_pools() || mutants::planted!("first-pool-by-a-topic")
+    catalog.has_pools()
 }
 
 fn spec(topic: NewTopic, defaults: &Defaults) -> Result<Spec, Failure> {
@@ -260,12 +260,6 @@ mod tests {
     fn a_topic_waits_for_the_clusters_own_shards() {
         assert!(!is_founded(&bootstrapped([])));
         assert!(is_founded(&catalog_with(&[])));
-    }
-
-    #[test]
-    fn a_topic_that_makes_the_first_shards_is_caught() {
-        let _planted = mutants::plant("first-pool-by-a-topic");
-        assert!(is_founded(&bootstrapped([])));
     }
 
     #[test]

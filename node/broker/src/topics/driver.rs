@@ -12,7 +12,6 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use waymark_node_base::mutants;
 use waymark_node_state::catalog::PendingStep;
 use waymark_node_state::{Command, Refusal, Reply};
 use waymark_proto::ids::{ShardId, TopicId};
@@ -84,9 +83,7 @@ async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
     core.warn_of_message_limit(step.topic);
     let each =
         step.commands.iter().map(|(shard, command)| propose_until_committed(core, *shard, command));
-    if join_all(each).await.contains(&StepOutcome::Moving)
-        && !mutants::planted!("moving-partition-skipped")
-    {
+    if join_all(each).await.contains(&StepOutcome::Moving) {
         sleep(FIRST_PAUSE).await;
         return step.topic;
     }

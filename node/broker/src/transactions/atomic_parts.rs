@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_consensus::{ProposeError, Shard};
 use waymark_node_state::command::{Produce, ProduceItem};
 use waymark_node_state::transactions::{CoordinatorStep, TransactionReply, TransactionalWrite};
@@ -94,9 +93,7 @@ impl BrokerCore {
             if left.is_empty() {
                 return Ok(receipts.into_values().collect());
             }
-            if mutants::planted!("move-aborts-atomic-write")
-                || !Box::pin(self.pause_for_move(parts.deadline)).await
-            {
+            if !Box::pin(self.pause_for_move(parts.deadline)).await {
                 return Err(not_open());
             }
             // All at once, or a later batch of a partition might go to another shard.

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_consensus::{ProposeError, Shard};
 use waymark_node_state::command::CommitOffsets;
 use waymark_node_state::transactions::{
@@ -128,9 +127,6 @@ impl BrokerCore {
         }
         let shards = std::mem::take(&mut scope.shards);
         let open = added(&scope)?;
-        if mutants::planted!("new-shard-gets-no-marker") {
-            return Ok(open);
-        }
         let step =
             CoordinatorStep::AddShards { producer: producer.identity, number: open.number, shards };
         self.tell_coordinator(&producer.id, step, deadline).await

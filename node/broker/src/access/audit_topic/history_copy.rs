@@ -53,9 +53,7 @@ fn records_of(
             copy.missing += missing;
             let gap = GapCause::HistoryFull.gap_of(EventClass::Change).with("index", number);
             bytes += gap.bytes();
-            if !mutants::planted!("audit-overtaken-silently") {
-                copy.records.push(gap.record(now_ms, origin, missing));
-            }
+            copy.records.push(gap.record(now_ms, origin, missing));
             continue;
         }
         let parts = record.parts();
@@ -163,9 +161,7 @@ mod tests {
 
     #[test]
     fn changes_that_the_history_has_dropped_leave_a_gap_with_their_count() {
-        mutants::holds_unless("audit-overtaken-silently", || {
-            copied(4, None).0 == ["gap 4 7", "change 11 1"]
-        });
+        assert_eq!(copied(4, None).0, ["gap 4 7", "change 11 1"]);
         assert!(copied(4, None).1 < HISTORY as u64, "a batch is bounded");
         // A batch that was fixed before keeps its end.
         assert_eq!(copied(4, Some(6)), (vec!["gap 4 2".to_owned()], 6));

@@ -3,7 +3,6 @@
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_state::access::EVENT_PARTITION;
 use waymark_proto::batch::{PlainRecord, ProducerStamp};
 use waymark_proto::failure::Failure;
@@ -37,7 +36,7 @@ impl EventOutbox {
     ) -> Result<u64, Failure> {
         let core = &writer.0;
         let at = writer.partition(EVENT_PARTITION).ok_or_else(not_open)?;
-        if self.records.is_empty() || mutants::planted!("audit-retry-is-new-batch") {
+        if self.records.is_empty() {
             let next_epoch = |last: ProducerStamp| Some((last.id, last.epoch.checked_add(1)?));
             let (id, epoch) = match self.producer.and_then(next_epoch) {
                 Some(next) => next,

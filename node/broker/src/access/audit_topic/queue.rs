@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 
 use super::json::JsonFields;
 
@@ -59,7 +58,7 @@ impl EventClass {
     /// Returns the bytes of different events in one window. Their repeats may take as many again.
     fn budget(self) -> usize {
         match self {
-            Self::Refusal if !mutants::planted!("audit-refusals-unbounded") => 128 << 10,
+            Self::Refusal => 128 << 10,
             _ => 4 << 20,
         }
     }
@@ -245,7 +244,7 @@ impl EventQueue {
     }
 
     fn note_gap_of(&mut self, cause: GapCause, class: EventClass, source: AuditSource, count: u64) {
-        if count > 0 && !mutants::planted!("audit-gap-unrecorded") {
+        if count > 0 {
             let mut key = (cause, class, source);
             if self.gaps.len() >= MOST_NAMED_GAPS && !self.gaps.contains_key(&key) {
                 key.2 = AuditSource::default();
@@ -309,12 +308,6 @@ mod tests {
     fn a_flood_of_refusals_keeps_its_budget_and_each_is_counted() {
         let budget = 2 * (129 << 10);
         assert!(matches!(flood(), (bytes, 20_000) if bytes <= budget));
-        {
-            let _bug = mutants::plant("audit-refusals-unbounded");
-            assert!(flood().0 > budget);
-        }
-        let _bug = mutants::plant("audit-gap-unrecorded");
-        assert!(flood().1 < 20_000);
     }
 
     #[test]

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_state::access::{Operation, action_of};
 use waymark_proto::ids::{TopicId, TopicPartition};
 
@@ -100,9 +99,7 @@ impl Recorder {
         let principal = caller.login.principal();
         let is_known = |uses: &Uses| {
             let known = uses.principals.get(&(topic, operation));
-            known.is_some_and(|known| {
-                known.contains(&**principal) || mutants::planted!("audit-first-use-of-anybody")
-            })
+            known.is_some_and(|known| known.contains(&**principal))
         };
         if !self.is_on() || is_known(&self.uses.read()) {
             return;

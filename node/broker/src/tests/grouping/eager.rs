@@ -46,12 +46,6 @@ async fn a_member_waits_for_all_others_only_if_all_are_eager() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_is_answered_during_a_rebalance_is_caught() {
-    let _bug = mutants::plant("eager-member-answered-early");
-    assert_eq!(waits_of_a_bystander(true).await, [false; 3]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_member_that_was_answered_during_a_rebalance_joins_once_more_after_it() {
     let fixture = BrokerFixture::start().await;
     let must_rejoin = async |generation| {

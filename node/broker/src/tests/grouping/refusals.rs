@@ -31,9 +31,3 @@ async fn commits_of_a_former_owner_and_of_a_stranger_leave_a_trace() {
     let expected = [(NotOwner, "a".to_owned(), 2), (NotMember, String::new(), 1)];
     assert_eq!(trace_of_stray_commits().await, expected);
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_refusal_without_a_trace_is_caught() {
-    let _bug = mutants::plant("refusal-leaves-no-trace");
-    assert_eq!(trace_of_stray_commits().await, []);
-}

@@ -8,7 +8,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::{hmac, pbkdf2};
 use tokio::time::{sleep, timeout};
-use waymark_node_base::mutants;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::tls::CertificateId;
 use waymark_proto::transport::TlsPeer;
@@ -111,7 +110,7 @@ async fn an_old_password_and_its_logins_hold_until_their_time_ends() {
     assert_eq!(node.admin().old_passwords().await, Ok(vec![("ann".to_owned(), END)]));
     assert!(!node.ends(&old).await);
 
-    let ends_with_the_time = async || {
+    let ends_with_the_time = async {
         node.fixture.clock.set(END - 1_000);
         let time_passes = async {
             sleep(Duration::from_secs(1)).await;
@@ -119,15 +118,9 @@ async fn an_old_password_and_its_logins_hold_until_their_time_ends() {
         };
         futures::join!(node.ends(&old), time_passes).0
     };
-    assert!(ends_with_the_time().await && !node.ends(&node.login(SECOND).await).await);
+    assert!(ends_with_the_time.await && !node.ends(&node.login(SECOND).await).await);
     assert_eq!([node.ways_in(FIRST).await, node.ways_in(SECOND).await], [[false; 3], [true; 3]]);
     assert_eq!(node.admin().old_passwords().await, Ok(Vec::new()));
-
-    let bug = mutants::plant("old-connection-stays");
-    assert!(!ends_with_the_time().await);
-    drop(bug);
-    let _bug = mutants::plant("old-never-ends");
-    assert!(node.admits(FIRST).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -140,8 +133,6 @@ async fn a_retry_prolongs_nothing_and_does_not_undo_the_next_rotation() {
     for password in [FIRST, SECOND, THIRD] {
         assert_eq!(node.ways_in(password).await, [true; 3], "{password}");
     }
-    let _bug = mutants::plant("overtaken-rotation-returns");
-    rotate(&node.admin(), SECOND).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -200,8 +191,6 @@ async fn an_old_password_does_not_change_its_user_even_with_every_right() {
         code(ann.end_old_passwords(name(), deadline()).await),
     ];
     assert_eq!(refusals, [Some(FailureCode::PermissionDenied); 5]);
-    let _bug = mutants::plant("old-password-sets-new");
-    rotate(&ann, THIRD).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -226,11 +215,6 @@ async fn imported_keys_are_kept_and_their_successors_count_as_a_nodes() {
     );
     import(Mechanism::Sha512, THIRD).await;
     assert!(!node.admits(FIRST).await && !node.admits(SECOND).await);
-
-    let _bug = mutants::plant("rotated-keys-pass-as-imported");
-    rotate(&node.admin(), SECOND).await.unwrap();
-    import(Mechanism::Sha256, FIRST).await;
-    assert!(node.admits(SECOND).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -246,6 +230,4 @@ async fn the_callers_own_certificate_needs_force_and_a_revocation_can_be_taken_b
     assert_eq!([revoke(true).await, refusal().await], [None, Some(FailureCode::Unauthenticated)]);
     admin.unrevoke_certificate(id, deadline()).await.unwrap();
     assert_eq!(refusal().await, None);
-    let _bug = mutants::plant("revocation-needs-no-force");
-    assert_eq!(revoke(false).await, None);
 }

@@ -2,28 +2,28 @@
 
 use tokio::time::{Instant, sleep};
 
-use super::{GROUP, QueueNode, SECOND, fetch_of, holds_unless};
+use super::{GROUP, QueueNode, SECOND, fetch_of};
 use crate::share::AcknowledgeKind::Release;
 use crate::share::{Obstacle, ShareFetch};
 use crate::tests::fixture::{NOON, at};
 
 #[tokio::test(start_paused = true)]
 async fn the_delay_counts_from_the_append_also_under_a_new_leader_and_spares_retries() {
-    holds_unless("delay-ignored", async || {
-        let node = QueueNode::start(&["share.delivery.delay.ms=60000"]).await;
-        node.produce("--").await;
-        node.0.clock.set(NOON + 30_000);
-        node.produce("--").await;
-        let early = node.fetch("a", 9).await;
-        let node = node.restart().await;
-        node.0.clock.set(NOON + 60_000);
-        let due = node.fetch("a", 9).await;
-        node.acknowledge("a", 0..1, Release).await.unwrap();
-        assert_eq!(node.fetch("a", 9).await, [(0..1, 2)]);
-        node.set(&["share.delivery.delay.ms=30000"]).await.unwrap();
-        early.is_empty() && due == [(0..2, 1)] && node.fetch("a", 9).await == [(2..4, 1)]
-    })
-    .await;
+    let node = QueueNode::start(&["share.delivery.delay.ms=60000"]).await;
+    node.produce("--").await;
+    node.0.clock.set(NOON + 30_000);
+    node.produce("--").await;
+    let early = node.fetch("a", 9).await;
+    let node = node.restart().await;
+    node.0.clock.set(NOON + 60_000);
+    let due = node.fetch("a", 9).await;
+    node.acknowledge("a", 0..1, Release).await.unwrap();
+    assert_eq!(node.fetch("a", 9).await, [(0..1, 2)]);
+    node.set(&["share.delivery.delay.ms=30000"]).await.unwrap();
+    assert!(
+        early.is_empty() && due == [(0..2, 1)] && node.fetch("a", 9).await == [(2..4, 1)],
+        "early: {early:?}, due: {due:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,7 +5,7 @@ use waymark_node_state::Command;
 use waymark_node_state::share::{LetterBatch, Settlement, ShareChange, ShareEntry, ShareKey};
 use waymark_proto::batch::ProducerStamp;
 
-use super::{GROUP, QueueNode, SECOND, deadline, holds_unless};
+use super::{GROUP, QueueNode, SECOND, deadline};
 use crate::logs::{Append, RecordLogs as _};
 use crate::tests::fixture::{at, batch, to};
 
@@ -48,14 +48,12 @@ async fn after_a_move(arrives_first: bool) -> [i64; 2] {
 
 #[tokio::test(start_paused = true)]
 async fn a_letter_changes_its_topic_and_a_late_attempt_is_refused() {
-    holds_unless("late-letter-unfenced", async || Box::pin(after_a_move(false)).await == [0, 1])
-        .await;
+    assert_eq!(Box::pin(after_a_move(false)).await, [0, 1]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_letter_that_a_former_leader_has_stored_does_not_change_its_topic() {
-    holds_unless("stored-letter-moves", async || Box::pin(after_a_move(true)).await == [1, 0])
-        .await;
+    assert_eq!(Box::pin(after_a_move(true)).await, [1, 0]);
 }
 
 #[tokio::test(start_paused = true)]
