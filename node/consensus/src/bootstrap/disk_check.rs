@@ -2,7 +2,6 @@
 
 use std::io;
 
-use waymark_node_base::mutants;
 use waymark_node_state::Features;
 use waymark_node_storage::disk::Disk;
 use waymark_proto::ids::NodeId;
@@ -59,7 +58,7 @@ pub(crate) async fn recognise_disk(
     }
     let journal = own.journal();
     match identity.journal {
-        Some(marked) if marked != journal && !mutants::planted!("lost-journal-is-recreated") => {
+        Some(marked) if marked != journal => {
             return Err(refuse(StartRefusal::OtherJournal));
         }
         Some(_) => own.publish(identity),
@@ -69,8 +68,6 @@ pub(crate) async fn recognise_disk(
             own.publish(named);
         }
     }
-    if !mutants::planted!("older-identity-trusted") {
-        own.follow_journal().await?;
-    }
+    own.follow_journal().await?;
     Ok(())
 }

@@ -117,8 +117,7 @@ impl ClusterSearch<'_> {
             return Some("all seeds are empty, and form a cluster unless one calls them");
         }
         let may_have_peers = self.is_alone() && options.expects_peers;
-        (may_have_peers && !mutants::planted!("lone-node-forms-at-once"))
-            .then_some("this node is empty, and forms a cluster unless one calls it")
+        may_have_peers.then_some("this node is empty, and forms a cluster unless one calls it")
     }
 
     /// Returns whether a node without seeds was called only because its address is a stale seed.

@@ -9,7 +9,6 @@ use futures::FutureExt;
 use futures::future::join_all;
 use tokio::time::Instant;
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 use waymark_node_state::command::TopologyChange;
 use waymark_node_state::feature::UnknownFeature;
 use waymark_node_state::{CatalogCommand, Command, Feature, Features, Refusal, Reply};
@@ -115,11 +114,8 @@ impl Consensus {
         if features.without(active).is_empty() {
             return Ok(active);
         }
-        if !mutants::planted!("activates-before-disks-know") {
-            let each =
-                checked.iter().map(|node| require_features(context, *node, features).boxed());
-            join_all(each).await.into_iter().collect::<Result<(), _>>()?;
-        }
+        let each = checked.iter().map(|node| require_features(context, *node, features).boxed());
+        join_all(each).await.into_iter().collect::<Result<(), _>>()?;
         let command = Command::Catalog(match active.contains(Feature::Elastic) {
             true => CatalogCommand::Topology(TopologyChange::FinishUpgrade { features, checked }),
             false => CatalogCommand::ActivateFeatures { features },

@@ -57,7 +57,7 @@ pub(super) fn next_step(members: &Members, assigned: &ShardAssignment) -> Option
     if !members.is_committed {
         return Some(Step::Wait("the last change of the members is not committed yet"));
     }
-    if members.is_joint && !mutants::planted!("learner-ends-joint") {
+    if members.is_joint {
         return Some(Step::FinishJoint);
     }
     let comparison = MemberComparison { members, assigned };
@@ -137,7 +137,7 @@ impl MemberComparison<'_> {
         if voters.contains(&new) {
             return Step::ReportReplaced(new);
         }
-        if !self.is_sound(new) && !mutants::planted!("swap-before-caught-up") {
+        if !self.is_sound(new) {
             return LEARNER_LAGS;
         }
         if !self.should_vote(new.node) && !self.votes(new.node) {

@@ -1,4 +1,4 @@
-//! Tests of the steps that a leader decides, each rule with its planted bug.
+//! Tests of the steps that a leader decides.
 
 use waymark_node_base::mutants::holds_unless;
 use waymark_node_state::catalog::{Move, ShardAssignment};
@@ -81,9 +81,7 @@ fn two_learners_become_voters_together_once_both_have_caught_up() {
 #[test]
 fn a_joint_configuration_is_finished_before_anything_else() {
     let joint = Members { is_joint: true, ..members(&[1, 2, 3], &[]) };
-    holds_unless("learner-ends-joint", || {
-        next_step(&joint, &moving(&[1, 2, 3], &[3], &[4])) == Some(Step::FinishJoint)
-    });
+    assert_eq!(next_step(&joint, &moving(&[1, 2, 3], &[3], &[4])), Some(Step::FinishJoint));
 }
 
 #[test]

@@ -47,9 +47,7 @@ impl Acknowledged {
     /// received under this leadership, by stream or manifest. If the follower lacks it, openraft
     /// restarts replication immediately, so the append streams never see the conflict.
     pub(super) fn observe_heartbeat(&self, answer: &AppendResult<C>) {
-        if let Err(AppendError::Conflict { log_id: lacks, .. }) = answer
-            && !mutants::planted!("heartbeat-conflict-ignored")
-        {
+        if let Err(AppendError::Conflict { log_id: lacks, .. }) = answer {
             self.report_reversion(lacks.index, lacks.index);
         }
     }

@@ -14,7 +14,6 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
-use waymark_node_base::mutants;
 use waymark_proto::ids::NodeId;
 use waymark_proto::peer;
 use waymark_proto::peer::append_frame::Kind;
@@ -191,7 +190,7 @@ async fn serve_stream(
 /// Returns the reason, if any, to reject a request before it reaches Raft (S19), where a failed
 /// append stops the replica. Empty requests pass: they need no space and keep the leadership alive.
 pub(super) fn no_room_for(host: &dyn PeerHandler, entries: usize) -> Option<RequestRefused> {
-    if entries == 0 || mutants::planted!("full-follower-appends") {
+    if entries == 0 {
         return None;
     }
     host.refuses_entries()

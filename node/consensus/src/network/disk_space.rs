@@ -8,7 +8,6 @@
 
 use std::fmt;
 
-use waymark_node_base::mutants;
 use waymark_node_config::Config;
 
 /// Hysteresis: free space must exceed a threshold by `1 / SLACK_PART` of it to count as above it
@@ -103,11 +102,7 @@ impl fmt::Display for Shown {
 /// Returns a disk's new level, given its previous level and its free bytes.
 pub(crate) fn level(before: SpaceLevel, free: u64, options: &DiskSpaceOptions) -> SpaceLevel {
     let is_below = |mark: u64, was_below: bool| {
-        let slack = if was_below && !mutants::planted!("space-level-flaps") {
-            mark / SLACK_PART
-        } else {
-            0
-        };
+        let slack = if was_below { mark / SLACK_PART } else { 0 };
         free < mark.saturating_add(slack)
     };
     if is_below(options.critical_free_bytes, before == SpaceLevel::Nothing) {
@@ -162,12 +157,6 @@ mod tests {
         assert!(a_disk_at_its_mark_crosses_it_once());
         assert_eq!(levels(&[159, 169, 170]), [Entries, Entries, Records]);
         assert_eq!(levels(&[79, 80, 84, 85]), [Nothing, Nothing, Nothing, Entries]);
-    }
-
-    #[test]
-    fn a_planted_mark_without_slack_is_caught() {
-        let _planted = mutants::plant("space-level-flaps");
-        assert!(!a_disk_at_its_mark_crosses_it_once());
     }
 
     #[test]

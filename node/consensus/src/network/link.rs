@@ -109,8 +109,7 @@ impl Shared {
     pub(super) fn lacks_features(&self, node: NodeId, headers: &MetadataMap) -> Option<String> {
         let named = headers.get(FEATURES).and_then(|names| names.to_str().ok()).unwrap_or_default();
         let lacks = self.needed().without(Features::known_of(named.split(',')));
-        let refuses = !lacks.is_empty() && !mutants::planted!("admits-older-programs");
-        refuses.then(|| {
+        (!lacks.is_empty()).then(|| {
             format!(
                 "the program of node {node} is too old for this cluster, which needs the features {lacks}: start node {node} with \
                  the program of the other nodes"

@@ -15,7 +15,6 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use waymark_node_base::mutants;
 use waymark_node_storage::shard_store::MissingRange;
 use waymark_proto::ids::{NodeId, ShardId};
 use waymark_proto::peer;
@@ -146,9 +145,7 @@ impl Pulls {
             // To the leader, the response means that everything up to the snapshot's end is
             // durable (S3). The barrier holds that for entries which this replica had committed,
             // but not synced, whenever openraft responds.
-            if !mutants::planted!("install-before-disk") {
-                self.host.on_disk().await?;
-            }
+            self.host.on_disk().await?;
             let mut all = self.running.lock();
             if *running.vote.lock() == vote {
                 forget(&mut all, running);

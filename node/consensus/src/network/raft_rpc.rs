@@ -159,24 +159,22 @@ where
         vote: Vote,
         snapshot: Snapshot,
     ) -> Result<SnapshotResponse<C>, ReplicaStopped> {
-        if !mutants::planted!("installs-stale-snapshot") {
-            // During the pull, another leader may have found that this log continues past the
-            // manifest's end. The replica then goes on from its log.
-            let follows = AppendEntriesRequest {
-                vote,
-                prev_log_id: snapshot.meta.last_log_id,
-                leader_commit: None,
-                entries: Vec::new(),
-            };
-            match openraft::Raft::append_entries(self, follows).map_err(stopped).await? {
-                Ok(_) => {
-                    let upto = snapshot.meta.last_log_id.map(|id| id.index);
-                    tracing::info!(upto, "snapshot not needed any more: the log has all of it");
-                    return Ok(SnapshotResponse::new(vote));
-                }
-                Err(AppendError::HigherVote(vote)) => return Ok(SnapshotResponse::new(vote)),
-                Err(AppendError::Conflict { .. }) => {}
+        // During the pull, another leader may have found that this log continues past the
+        // manifest's end. The replica then goes on from its log.
+        let follows = AppendEntriesRequest {
+            vote,
+            prev_log_id: snapshot.meta.last_log_id,
+            leader_commit: None,
+            entries: Vec::new(),
+        };
+        match openraft::Raft::append_entries(self, follows).map_err(stopped).await? {
+            Ok(_) => {
+                let upto = snapshot.meta.last_log_id.map(|id| id.index);
+                tracing::info!(upto, "snapshot not needed any more: the log has all of it");
+                return Ok(SnapshotResponse::new(vote));
             }
+            Err(AppendError::HigherVote(vote)) => return Ok(SnapshotResponse::new(vote)),
+            Err(AppendError::Conflict { .. }) => {}
         }
         self.install_full_snapshot(vote, snapshot).map_err(stopped).await
     }

@@ -283,9 +283,7 @@ async fn next_below<S, T>(owed: &UnansweredBytes, most: usize, input: &mut Optio
 where
     S: Stream<Item = T> + Unpin,
 {
-    if !mutants::planted!("node-window-ignored") {
-        owed.below(most).await;
-    }
+    owed.below(most).await;
     match input {
         Some(input) => input.next().await,
         None => std::future::pending().await,

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 use waymark_proto::ids::NodeId;
 
 use super::context::{Consensus, NodeContext};
@@ -36,7 +35,6 @@ impl NodeContext {
             && Instant::now() < until
             && !self.is_slow(self.node)
             && self.free_space.own_level() == SpaceLevel::Records
-            && !mutants::planted!("drain-ignores-locks")
         {
             sleep(POLL_INTERVAL).await;
         }

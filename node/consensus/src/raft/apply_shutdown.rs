@@ -6,7 +6,6 @@ use std::io;
 use std::sync::Arc;
 
 use tokio_util::sync::{CancellationToken, DropGuard};
-use waymark_node_base::mutants;
 
 #[derive(Debug, thiserror::Error)]
 #[error("this replica has ended")]
@@ -29,9 +28,7 @@ impl ApplyShutdown {
 
     /// Waits until nothing is being read or applied. Only then may the log be reopened or removed.
     pub async fn ended(&self) {
-        if !mutants::planted!("removed-while-it-applies") {
-            self.ended.cancelled().await;
-        }
+        self.ended.cancelled().await;
     }
 
     /// Waits until the shutdown begins, and returns the error for the work that it aborts.

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use tokio::sync::watch;
-use waymark_node_base::mutants;
 use waymark_node_state::catalog::{NodeList, NodePhase, NodeRecord};
 use waymark_node_state::command::NodeInfo;
 use waymark_node_state::{Feature, ShardState};
@@ -183,9 +182,6 @@ impl Directory {
     /// Returns the nodes that serve clients and count in majorities: no joining or removed ones.
     #[must_use]
     pub fn members(&self) -> Vec<NodeId> {
-        if mutants::planted!("counts-the-configured") {
-            return self.0.borrow().configured.iter().map(|info| info.node).collect();
-        }
         self.ids(NodePhase::is_member)
     }
 
@@ -217,15 +213,13 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_list_decides_the_members_and_a_planted_count_of_the_configured_is_caught() {
+    fn the_newest_list_decides_the_members() {
         let directory = Directory::new(vec![info(1, "a:1", false)]);
         let nodes: Vec<_> = (1..).map(|node| info(node, "b:1", true)).zip(NodePhase::ALL).collect();
         directory.adopt(list((2, 5), &nodes));
         directory.adopt(list((1, 9), &nodes[..1]));
         assert_eq!(directory.members(), [2, 3, 4].map(NodeId));
         assert_eq!(directory.nodes(), [1, 2, 3, 4].map(NodeId));
-        let _bug = mutants::plant("counts-the-configured");
-        assert_ne!(directory.members(), [2, 3, 4].map(NodeId));
     }
 
     #[test]

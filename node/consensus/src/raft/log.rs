@@ -95,9 +95,7 @@ impl RaftLog {
                 Err(error) => error,
             };
             let may_pass = match &error {
-                JournalError::Io { .. } if !mutants::planted!("log-read-gives-up") => {
-                    Instant::now() < until
-                }
+                JournalError::Io { .. } => Instant::now() < until,
                 _ => attempt < READ_ATTEMPTS,
             };
             if may_pass {

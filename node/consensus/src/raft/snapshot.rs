@@ -61,9 +61,7 @@ impl ReplicaState {
             return Ok(newest);
         }
         let cut = self.cut(&mut unwritten)?;
-        if !mutants::planted!("checkpoint-before-journal") {
-            self.journal.barrier().await?;
-        }
+        self.journal.barrier().await?;
         let written = self.store.write_checkpoint(cut).await;
         if written.is_ok() || mutants::planted!("failed-cut-forgotten") {
             unwritten.clear();
@@ -92,9 +90,7 @@ impl ReplicaState {
         let mut unwritten = self.writing.lock().await;
         let checkpoint = self.store.install(manifest).await?;
         mark!("manifest-install");
-        if !mutants::planted!("rows-outlive-an-install") {
-            unwritten.clear();
-        }
+        unwritten.clear();
         self.replace(&checkpoint)?;
         Ok(())
     }

@@ -101,7 +101,7 @@ async fn check(
     };
     replica.propose(Command::Catalog(probe), deadline).await?;
     let waits = timeout_at(deadline, is_waiting(context, request)).await.unwrap_or(false);
-    if !waits && !mutants::planted!("stopped-sender-is-admitted") {
+    if !waits {
         return Err(refusal(format!(
             "node {}, which leads the catalog, does not reach node {node} on that disk: check its peer address",
             context.node

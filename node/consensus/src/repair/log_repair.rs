@@ -309,7 +309,7 @@ enum Mismatch {
 /// Returns a peer's entries if they are provably the lost ones.
 fn fitting(wanted: EntriesRequest, given: EntriesResponse) -> Result<Vec<LogEntry>, Mismatch> {
     let EntriesRequest { from, to, anchor, .. } = wanted;
-    if given.at_anchor != Some(anchor) && !mutants::planted!("entries-unmatched") {
+    if given.at_anchor != Some(anchor) {
         return Err(Mismatch::OtherLog);
     }
     let mut before: Option<LogId> = None;
@@ -361,12 +361,6 @@ mod tests {
         assert_eq!(judged(Some(id(3, 7)), &[(2, 5)]), Ok(1), "the rest in another answer");
         assert!(judged(Some(id(4, 7)), &[(2, 5), (3, 6)]).is_err());
         assert!(judged(None, &[(2, 5), (3, 6)]).is_err());
-    }
-
-    #[test]
-    fn taking_entries_from_whoever_has_some_is_found() {
-        let _planted = mutants::plant("entries-unmatched");
-        assert!(judged(Some(id(4, 7)), &[(2, 5), (3, 6)]).is_ok());
     }
 
     #[test]

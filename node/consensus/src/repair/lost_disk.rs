@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use waymark_node_base::mutants;
 use waymark_node_state::{Catalog, CatalogCommand, Command, Refusal, Reply};
 use waymark_node_storage::journal::{Journal, ReplicaDoubt};
 use waymark_node_storage::shard_store::Store;
@@ -75,7 +74,6 @@ async fn until_dispensable(context: &NodeContext, shard: ShardId) {
         |catalog: &Catalog| Some(catalog.shards_in_use_on(context.node).contains(&shard));
     while shard != ShardId::CATALOG
         && context.replicas.read_catalog(is_in_use) != Some(false)
-        && !mutants::planted!("doubt-costs-the-last-copy")
         && !disk_admission::has_majority(context, shard, Instant::now() + PROPOSAL_TIME).await
     {
         sleep(ASK_AGAIN).await;
@@ -237,9 +235,7 @@ async fn ask_catalog(leaders: &LeaderClient, command: CatalogCommand) -> Reply {
 
 /// Returns whether the node has a newer disk than this one.
 pub(crate) fn is_replaced(identity: &DiskIdentity, newest: u32) -> bool {
-    newest > identity.incarnation()
-        && !identity.is_removed()
-        && !mutants::planted!("old-disk-votes")
+    newest > identity.incarnation() && !identity.is_removed()
 }
 
 /// Builds the error for a disk that has been replaced.

@@ -9,7 +9,6 @@ use std::time::Duration;
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 use waymark_node_base::coverage_marks::mark;
-use waymark_node_base::mutants;
 use waymark_node_storage::shard_store::{
     DamagedRange, MissingRange, Rebuild, Rebuilt, SegmentKey, StoreError,
 };
@@ -69,7 +68,6 @@ impl Retry {
     /// Whether a silent peer is back. It may have the bytes, so the backoff starts anew.
     fn is_outdated(&self, peers: &Peers) -> bool {
         self.silent.iter().any(|node| peers.heard_within(*node, SILENCE))
-            && !mutants::planted!("repair-ignores-returned-peer")
     }
 }
 
@@ -182,7 +180,5 @@ mod tests {
         assert!(!retry.is_outdated(&peers), "node 2 has answered that it lacks the bytes");
         hear(3);
         assert!(retry.is_outdated(&peers));
-        let _bug = mutants::plant("repair-ignores-returned-peer");
-        assert!(!retry.is_outdated(&peers));
     }
 }

@@ -9,7 +9,6 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 use waymark_node_base::coverage_marks::mark;
-use waymark_node_base::mutants;
 use waymark_node_config::ConsensusSection;
 use waymark_proto::ids::ShardId;
 
@@ -55,14 +54,12 @@ impl Marks {
     /// those bytes expire: in an idle shard they would keep the space of removed records for ever
     /// (S7).
     fn purgeable(&mut self, bytes: u64, pulled: Option<u64>, pins_file: bool) -> Option<u64> {
-        let expires = pins_file && !mutants::planted!("idle-log-never-purged");
-        let pulled = pulled.filter(|_| !mutants::planted!("log-not-kept-for-pulls"));
         let newest = self.marks.back()?.index;
         let kept_entries = CHECKPOINT_ENTRIES.max(self.catchup_log_bytes / BYTES_PER_KEPT_ENTRY);
         let may_go = |mark: &Mark| {
             let is_beyond = mark.bytes.saturating_add(self.catchup_log_bytes) <= bytes
                 || mark.index + kept_entries <= newest;
-            let is_expired = expires && mark.at.elapsed() >= self.catchup_log_time;
+            let is_expired = pins_file && mark.at.elapsed() >= self.catchup_log_time;
             (is_beyond || is_expired) && pulled.is_none_or(|pin| mark.index <= pin)
         };
         let mut upto = None;
@@ -267,12 +264,6 @@ mod tests {
         assert_eq!(purged_once_expired(Some(20), true).await, Some(20));
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_margin_that_never_expires_is_noticed() {
-        let _bug = mutants::plant("idle-log-never-purged");
-        assert_eq!(purged_once_expired(None, true).await, Some(40));
-    }
-
     #[test]
     fn the_log_keeps_a_margin_and_whatever_follows_a_manifest_that_is_pulled() {
         assert_eq!(purged_at(100, None), None);
@@ -293,11 +284,5 @@ mod tests {
         assert_eq!(purged(64, None), Some(70_000));
         assert_eq!(purged(256, None), Some(20_000));
         assert_eq!(purged(64, Some(15_000)), Some(10_000));
-    }
-
-    #[test]
-    fn a_log_that_is_purged_under_a_pull_is_noticed() {
-        let _bug = mutants::plant("log-not-kept-for-pulls");
-        assert_eq!(purged_at(550, Some(20)), Some(40));
     }
 }

@@ -6,7 +6,6 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use waymark_node_base::coverage_marks::mark;
-use waymark_node_base::mutants;
 
 use super::shard::Shard;
 use crate::raft::observer::Leadership;
@@ -27,7 +26,7 @@ pub(crate) async fn publish(shard: &Shard) -> Fatal<C> {
             let leads = seen.state == ServerState::Leader;
             let own = Some((term, shard.replica()));
             let applied_own = *leading.borrow_and_update() == own;
-            let ready = leads && (applied_own || mutants::planted!("ready-before-own-term"));
+            let ready = leads && applied_own;
             let leader = seen.current_leader.map(|id| id.0.node);
             let followed = *followed.borrow_and_update();
             Leadership { leader, term, ready, followed: leads && followed }

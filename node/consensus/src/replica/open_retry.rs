@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_storage::raft_record::LogId;
 use waymark_node_storage::shard_store::{ShardStore, Store, StoreError};
 use waymark_proto::ids::ReplicaKey;
@@ -28,8 +27,7 @@ pub(crate) async fn open_store(
             done => return done,
         };
         // After a failed sync, nothing can be opened until a restart (S4).
-        let hopeless = store.sync_failed() || mutants::planted!("open-not-retried");
-        if hopeless || Instant::now() + pause > until {
+        if store.sync_failed() || Instant::now() + pause > until {
             return Err(error);
         }
         tracing::warn!(shard = %key.shard, %error, "a replica cannot be opened, trying again");

@@ -55,7 +55,6 @@ impl Shard {
                 Err(_) if next == deadline => return Err(OutcomeLost::Late),
                 Err(_) if since.elapsed() < GIVES_UP_AFTER => {}
                 Err(_) if self.unanswered_for().is_some_and(|time| time <= GIVES_UP_AFTER) => {}
-                Err(_) if mutants::planted!("waits-without-quorum") => {}
                 Err(_) => return Err(OutcomeLost::Abandoned),
             }
         }

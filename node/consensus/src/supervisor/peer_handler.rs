@@ -65,8 +65,7 @@ impl PeerHandler for NodePeerHandler {
         let here = self.0.replicas.get(shard);
         let is_replaced = here.is_some_and(|local| local.is_replaced(replica));
         let is_dropped = self.0.replicas.read_catalog(|it| Some(it.has_dropped(shard, replica)));
-        (is_replaced && !mutants::planted!("old-disk-votes"))
-            || (is_dropped == Some(true) && !mutants::planted!("removed-still-votes"))
+        is_replaced || (is_dropped == Some(true) && !mutants::planted!("removed-still-votes"))
     }
 
     fn move_rate(&self, shard: ShardId, to: NodeId) -> Option<u64> {

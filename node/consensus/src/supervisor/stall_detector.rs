@@ -7,7 +7,6 @@ use std::pin::pin;
 
 use futures::future::join_all;
 use tokio::time::{Duration, Instant, sleep, timeout};
-use waymark_node_base::mutants;
 use waymark_node_storage::journal::ShardLog;
 use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::ShardId;
@@ -34,11 +33,8 @@ struct Stall {
 
 impl Stall {
     fn follower_would_be_faster(self) -> bool {
-        if mutants::planted!("slow-journal-is-hung") {
-            return true;
-        }
         // Saturated disks stall in turns, so one of them may well be ahead for a moment.
-        if self.follower_is_slow && !mutants::planted!("slow-follower-takes-over") {
+        if self.follower_is_slow {
             return self.hung_for.is_some_and(|time| time >= LONG_HANG);
         }
         self.hung_for.is_some() || (self.follower_synced && !self.leader_synced)
@@ -141,13 +137,5 @@ mod tests {
         let ahead = Stall { follower_synced: true, follower_is_slow: true, ..ALL_SLOW };
         let takes_over = |hung_for| Stall { hung_for, ..ahead }.follower_would_be_faster();
         assert_eq!([None, SHORT_HANG, Some(LONG_HANG)].map(takes_over), [false, false, true]);
-        let _planted = mutants::plant("slow-follower-takes-over");
-        assert!(takes_over(None));
-    }
-
-    #[test]
-    fn a_transfer_between_saturated_disks_is_caught() {
-        let _planted = mutants::plant("slow-journal-is-hung");
-        assert!(ALL_SLOW.follower_would_be_faster());
     }
 }

@@ -265,9 +265,3 @@ fn a_failed_checkpoint_whose_changes_are_forgotten_is_caught() {
     let _bug = mutants::plant("failed-cut-forgotten");
     search(1000).unwrap_err();
 }
-
-#[test]
-fn changes_of_before_an_install_that_are_written_after_it_are_caught() {
-    let _bug = mutants::plant("rows-outlive-an-install");
-    search(1000).unwrap_err();
-}

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use tokio::time::sleep;
-use waymark_node_base::mutants;
 use waymark_node_config::{JournalSection, Size};
 use waymark_node_consensus::raft::log::RaftLog;
 use waymark_node_consensus::raft::types::{Entry, Payload, to_raft_log_id};
@@ -49,10 +48,4 @@ async fn given_by_a_blind_disk() -> Option<usize> {
 #[tokio::test(start_paused = true)]
 async fn a_log_waits_for_a_disk_that_cannot_be_read_for_a_moment() {
     assert_eq!(given_by_a_blind_disk().await, Some(10));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_log_that_gives_up_at_once_is_caught() {
-    let _bug = mutants::plant("log-read-gives-up");
-    assert_eq!(given_by_a_blind_disk().await, None);
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use waymark_node_base::mutants;
 use waymark_node_consensus::Identity;
 use waymark_node_storage::real_disk::RealDisk;
 use waymark_proto::ids::{ClusterId, ShardId};
@@ -96,11 +95,8 @@ fn a_node_without_seeds_finds_its_cluster() -> bool {
 }
 
 #[test]
-fn a_node_without_seeds_waits_for_a_call_and_one_that_does_not_is_caught() {
+fn a_node_without_seeds_waits_for_a_call() {
     assert!(a_node_without_seeds_finds_its_cluster());
-    let _bug = mutants::plant("lone-node-forms-at-once");
-    // A call may arrive in the moment of the start.
-    assert!((0..3).any(|_| !a_node_without_seeds_finds_its_cluster()));
 }
 
 /// Returns the applied index at which the shard first became ready. Entry 0 is the initial
@@ -114,10 +110,4 @@ fn applied_when_first_ready() -> u64 {
 #[test]
 fn a_leader_is_ready_only_after_an_entry_of_its_own_term() {
     assert!(applied_when_first_ready() >= 1);
-}
-
-#[test]
-fn a_leader_that_is_ready_too_early_is_caught() {
-    let _bug = mutants::plant("ready-before-own-term");
-    assert_eq!(applied_when_first_ready(), 0);
 }

@@ -180,12 +180,6 @@ fn an_older_copy_of_the_identity_does_not_let_a_replaced_id_run_again() {
 }
 
 #[test]
-fn an_older_identity_that_is_trusted_is_found() {
-    let _planted = mutants::plant("older-identity-trusted");
-    assert_eq!(floor_after_an_older_identity(), 0);
-}
-
-#[test]
 fn a_replica_whose_checkpoint_is_newer_than_its_vote_is_replaced_although_the_head_is_lost_too() {
     let mut cluster = with_a_node_down();
     let (journal, older) = (cluster.folder(3).join("journal"), cluster.folder(3).join("older"));

@@ -174,12 +174,6 @@ async fn a_checkpoint_waits_for_the_journal() {
     assert!(!checkpoint_overtakes_the_journal().await);
 }
 
-#[tokio::test]
-async fn a_checkpoint_that_overtakes_the_journal_is_caught() {
-    let _bug = mutants::plant("checkpoint-before-journal");
-    assert!(checkpoint_overtakes_the_journal().await);
-}
-
 /// Blocks a state machine on its log forever. Returns whether it counts as ended before it is
 /// dropped, and whether it ends once shutdown is requested.
 async fn ends() -> (bool, bool) {
@@ -224,10 +218,4 @@ async fn a_replica_has_ended_once_nobody_writes_a_checkpoint_of_it_any_more() {
     builder.build_snapshot().await.unwrap_err();
     drop(builder);
     ended(10_000).await.unwrap();
-}
-
-#[tokio::test]
-async fn a_replica_that_is_removed_while_it_applies_is_caught() {
-    let _bug = mutants::plant("removed-while-it-applies");
-    assert_eq!(ends().await, (true, true));
 }

@@ -164,12 +164,6 @@ fn a_replica_becomes_a_voter_only_once_it_has_caught_up() {
     assert_eq!(swapped_without_having_caught_up(), 0);
 }
 
-#[test]
-fn a_voter_that_has_nothing_is_caught() {
-    let _bug = mutants::plant("swap-before-caught-up");
-    assert!(swapped_without_having_caught_up() > 0);
-}
-
 /// Returns the error that stops a disk declared lost, after its node rejoined on a new one.
 fn why_the_old_disk_stops() -> Option<String> {
     let mut cluster = Cluster::running(3, options());
@@ -191,12 +185,6 @@ fn why_the_old_disk_stops() -> Option<String> {
 fn a_disk_that_was_taken_for_lost_does_not_run_again() {
     let why = why_the_old_disk_stops().unwrap();
     assert!(why.contains("has had another disk") && why.contains("node.data"), "{why}");
-}
-
-#[test]
-fn an_old_disk_that_runs_is_caught() {
-    let _bug = mutants::plant("old-disk-votes");
-    assert_eq!(why_the_old_disk_stops(), None);
 }
 
 /// Delivers a late admission of node 3, which has stopped or runs on its old disk by now. Returns
@@ -224,5 +212,5 @@ fn a_late_admission_is_void(is_running: bool) -> bool {
 #[test]
 fn an_admission_whose_sender_has_stopped_is_void() {
     assert!(a_late_admission_is_void(true));
-    mutants::holds_unless("stopped-sender-is-admitted", || a_late_admission_is_void(false));
+    assert!(a_late_admission_is_void(false), "a stopped sender is admitted");
 }

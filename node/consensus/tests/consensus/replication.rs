@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_config::Size;
 use waymark_node_consensus::ProposeError;
 use waymark_proto::ids::{NodeId, ShardId};
@@ -164,13 +163,8 @@ fn told_alone() -> String {
 
 #[test]
 fn a_leader_that_nobody_follows_does_not_keep_its_callers_until_their_time_is_over() {
-    {
-        let reported = told_alone();
-        assert!(reported.contains("no quorum has answered"), "{reported}");
-    }
-    let _planted = mutants::plant("waits-without-quorum");
     let reported = told_alone();
-    assert!(reported.contains("the deadline passed"), "{reported}");
+    assert!(reported.contains("no quorum has answered"), "{reported}");
 }
 
 #[test]

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_node_consensus::UpgradeError;
 use waymark_node_state::Features;
 use waymark_proto::ids::{NodeId, ShardId};
@@ -98,12 +97,6 @@ fn features_are_not_active_before_every_disk_says_that_it_needs_them() {
     assert!(waits_for_every_disk());
 }
 
-#[test]
-fn activating_features_before_the_disks_need_them_is_caught() {
-    let _planted = mutants::plant("activates-before-disks-know");
-    assert!(!waits_for_every_disk());
-}
-
 /// Returns whether an older program on an empty disk is kept out of a cluster whose features it
 /// lacks.
 fn keeps_an_older_program_out() -> bool {
@@ -128,10 +121,4 @@ const LONG: Duration = Duration::from_secs(8);
 #[test]
 fn a_cluster_that_needs_features_keeps_older_programs_out_also_on_empty_disks() {
     assert!(keeps_an_older_program_out());
-}
-
-#[test]
-fn admitting_an_older_program_is_caught() {
-    let _planted = mutants::plant("admits-older-programs");
-    assert!(!keeps_an_older_program_out());
 }

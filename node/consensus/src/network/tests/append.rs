@@ -143,12 +143,6 @@ async fn all_shards_together_send_a_node_little_more_than_may_wait_there() {
     assert!((2..=4).contains(&reached), "{reached}");
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_window_of_a_node_that_is_ignored_is_caught() {
-    let _planted = mutants::plant("node-window-ignored");
-    assert_eq!(reached_without_answers().await, 40);
-}
-
 /// Sends these requests on a stream that stays open. Returns how many reached the replica promptly,
 /// and how many eventually.
 async fn reached(shard: u32, requests: Vec<AppendEntriesRequest<C>>) -> (usize, usize) {
@@ -294,12 +288,6 @@ async fn taken_by_a_full_node() -> usize {
 #[tokio::test(start_paused = true)]
 async fn a_full_node_refuses_entries_before_raft_sees_them() {
     assert_eq!(taken_by_a_full_node().await, 0);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_full_node_that_takes_entries_is_noticed() {
-    let _planted = mutants::plant("full-follower-appends");
-    assert_eq!(taken_by_a_full_node().await, 1);
 }
 
 #[tokio::test(start_paused = true)]

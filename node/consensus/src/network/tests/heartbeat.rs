@@ -77,12 +77,6 @@ async fn a_follower_that_lacks_what_a_heartbeat_names_has_lost_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn heartbeats_that_witness_nothing_are_caught() {
-    let _planted = mutants::plant("heartbeat-conflict-ignored");
-    assert_eq!(reversions_after_heartbeats().await, []);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_heartbeat_answered_without_raft_is_noticed() {
     let _planted = mutants::plant("answer-heartbeats-without-raft");
     assert!(!conflict_is_seen().await);

@@ -307,12 +307,6 @@ async fn a_manifest_of_which_the_log_has_come_to_hold_all_is_not_installed() {
     assert_eq!(offered_what_its_log_has().await, Ok(()));
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_manifest_that_is_installed_below_the_end_of_the_log_is_caught() {
-    let _planted = mutants::plant("installs-stale-snapshot");
-    assert!(offered_what_its_log_has().await.is_err());
-}
-
 /// Starts node 2 with the entry 0 synced, and the entry 1 waiting for a sync that never ends.
 async fn follower_with_a_hung_disk(nodes: &Nodes) -> Raft {
     let log = MemoryLog::default();

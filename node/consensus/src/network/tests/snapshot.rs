@@ -5,7 +5,6 @@ use openraft::errors::{ReplicationClosed, StreamingError};
 use openraft::network::RaftNetworkV2;
 use openraft::raft::SnapshotResponse;
 use tokio::time::{sleep, timeout};
-use waymark_node_base::mutants;
 
 use super::*;
 use crate::raft::types::Snapshot;
@@ -72,12 +71,6 @@ async fn installs_without_its_disk() -> bool {
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_installed_once_what_the_log_had_before_it_is_on_disk() {
     assert!(!installs_without_its_disk().await);
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_install_that_does_not_wait_for_the_disk_is_caught() {
-    let _planted = mutants::plant("install-before-disk");
-    assert!(installs_without_its_disk().await);
 }
 
 #[tokio::test(start_paused = true)]

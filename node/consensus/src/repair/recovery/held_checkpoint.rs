@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::sleep;
-use waymark_node_base::mutants;
 use waymark_node_storage::backup::ShardManifest;
 use waymark_node_storage::shard_store::{PullHold, SegmentKey, ShardStore, StoreError};
 
@@ -30,8 +29,8 @@ impl HeldCheckpoint {
     /// Waits for a checkpoint with all that a replica has applied. The caller limits the time.
     pub async fn of(shard: &Shard) -> Self {
         let store = Arc::clone(shard.store());
-        let hold = (!mutants::planted!("backup-holds-nothing")).then(|| store.hold());
-        let applied = shard.applied_index().filter(|_| !mutants::planted!("backup-is-stale"));
+        let hold = Some(store.hold());
+        let applied = shard.applied_index();
         shard.core.applied.checkpoint_due.notify_one();
         loop {
             if let Some(new) = store.checkpoint().filter(|it| Some(it.applied.index) >= applied) {

@@ -19,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_node_state::tiering::{Bundle, RemoteLog};
 use waymark_node_state::{Catalog, ShardState, majority};
 use waymark_node_storage::journal::{Journal, JournalError, ReplicaDoubt, ShardLog};
@@ -274,8 +273,7 @@ impl Recovery {
         let is_sound = |id: &ReplicaId| {
             matches!(self.voters.get(id), Some(VoterState::Here | VoterState::Sound { .. }))
         };
-        let elects = majority::in_each(configs, is_sound);
-        if elects && !mutants::planted!("recovers-healthy-shard") {
+        if majority::in_each(configs, is_sound) {
             let all: BTreeSet<&ReplicaId> = configs.iter().flatten().collect();
             let (sound, voters) = (self.members().len(), all.len());
             return Err(RecoveryError::HasMajority { shard: self.shard, sound, voters });
