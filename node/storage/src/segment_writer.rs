@@ -9,7 +9,6 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
-use waymark_node_base::mutants;
 use waymark_proto::ids::ReplicaKey;
 
 use super::segment::{Reclaimer, ReplicaStore, StoreContext, WritePass};
@@ -126,8 +125,7 @@ pub(super) async fn reclaim_all(
         }
         let (settings, space) = (alive.settings.clone(), alive.disk.space().await);
         drop(alive);
-        let is_low = space.is_ok_and(|space| space.free < 2 * settings.min_free_bytes.0)
-            && !mutants::planted!("full-disk-keeps-bodies");
+        let is_low = space.is_ok_and(|space| space.free < 2 * settings.min_free_bytes.0);
         let pause = next_pause(settings.reclaim_interval, waited);
         if timeout(pause, stopping.cancelled()).await.is_ok() {
             return;

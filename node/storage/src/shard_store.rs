@@ -9,7 +9,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use waymark_macros::boxed;
 use waymark_node_base::metrics::{Counter, Histogram};
-use waymark_node_base::mutants;
 use waymark_node_config::StoreSection;
 use waymark_node_state::{Feature, Features, Row};
 use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId, TopicPartition};
@@ -221,9 +220,8 @@ impl Store {
     /// damage (S8).
     pub fn follow_features(&self, active: Features, recorded: Features) {
         let feature = Feature::JournalReferences;
-        let is_active = active.contains(feature) || mutants::planted!("references-at-once");
-        let is_recorded = recorded.contains(feature) || mutants::planted!("row-before-feature");
-        self.context.may_refer.store(is_active && is_recorded, Ordering::Relaxed);
+        let may_refer = active.contains(feature) && recorded.contains(feature);
+        self.context.may_refer.store(may_refer, Ordering::Relaxed);
     }
     /// Returns why the file system cannot hold references, if they are configured and it cannot.
     #[must_use]

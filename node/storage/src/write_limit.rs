@@ -5,8 +5,6 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use waymark_node_base::mutants;
-
 /// The bytes that the next write may have.
 #[derive(Debug)]
 pub(crate) struct WriteLimit {
@@ -33,9 +31,8 @@ impl WriteLimit {
     /// Sets the limit to what the disk takes within the target at the speed of this write.
     pub(crate) fn wrote(&mut self, bytes: u64, took: Duration) {
         let in_target = u128::from(bytes) * self.target.as_micros() / took.as_micros().max(1);
-        let in_target = usize::try_from(in_target).ok();
-        let in_target = in_target.filter(|_| !mutants::planted!("write-limit-ignores-slow-disk"));
-        self.now = in_target.unwrap_or(usize::MAX).min(*self.bounds.end()).max(self.least());
+        let in_target = usize::try_from(in_target).unwrap_or(usize::MAX);
+        self.now = in_target.min(*self.bounds.end()).max(self.least());
     }
 }
 
@@ -53,7 +50,5 @@ mod tests {
     #[test]
     fn writes_grow_only_as_far_as_the_disk_is_fast() {
         assert_eq!([0, 5, 50, 170].map(after), [8192, 8192, 3072, 1024]);
-        let _bug = mutants::plant("write-limit-ignores-slow-disk");
-        assert_eq!(after(170), 8192);
     }
 }

@@ -1,8 +1,6 @@
 //! Refuses a journal that is missing or is not the expected one (S10, S11): a node that forgot its
 //! votes must not vote again. The checks only read, so a refusal leaves the disk unchanged.
 
-use waymark_node_base::mutants;
-
 use super::files::slots;
 use super::recovery::Recovered;
 use super::{DIR, JournalError};
@@ -24,8 +22,7 @@ pub enum Expected {
 
 impl Expected {
     fn exists(self) -> bool {
-        let exists = matches!(self, Self::Existing | Self::Id(_));
-        exists && !mutants::planted!("lost-journal-is-recreated")
+        matches!(self, Self::Existing | Self::Id(_))
     }
 
     /// Fails if a journal must exist but its folder is missing or empty. Runs before the folder is

@@ -94,11 +94,10 @@ impl JournalFile {
         let path = path_of(slot);
         let made = async {
             let file = disk.open(&path, OpenMode::Direct).await?;
-            let is_reserved = file.allocate(bytes).await? == Allocation::Reserved
-                || mutants::planted!("sparse-file-as-reserved");
+            let is_reserved = file.allocate(bytes).await? == Allocation::Reserved;
             // Even the first write to reserved space may need room for the file system's own tree.
             let is_safe = is_reserved && disk.space().await?.free >= reserve_bytes;
-            if !is_safe || mutants::planted!("grow-with-zeros") {
+            if !is_safe {
                 fill(file.as_ref(), bytes, &pace).await?;
             }
             file.sync().await?;
@@ -228,8 +227,7 @@ impl FilePool {
     }
 
     fn has_spare(&self) -> bool {
-        let held_back = if mutants::planted!("no-file-held-back") { 0 } else { HELD_BACK };
-        self.spares.len() > held_back
+        self.spares.len() > HELD_BACK
     }
 
     /// Starts preparing a file in the background when there is no spare left.
@@ -275,8 +273,7 @@ impl FilePool {
     /// size predates a configuration change. Unlinks a file that has another hard link, because
     /// segments refer to its content (S8).
     pub(super) async fn put_back(&mut self, file: JournalFile) {
-        let is_unshared = file.read.names().await.is_ok_and(|names| names == 1)
-            || mutants::planted!("linked-file-recycled");
+        let is_unshared = file.read.names().await.is_ok_and(|names| names == 1);
         if !is_unshared {
             mark!("journal-file-left-to-segments");
             self.stock();
@@ -288,7 +285,7 @@ impl FilePool {
             // The journal does not need the file or reuse its name before the next start, which
             // retries the removal.
             tracing::warn!(path = file.path, %error, "a spare journal file could not be removed");
-        } else if is_unshared || mutants::planted!("linked-file-shrunk") {
+        } else if is_unshared {
             let start = || Shrinker::start(Arc::clone(&self.disk));
             self.shrinker.get_or_insert_with(start).add(file.write);
         }

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_proto::ids::ReplicaKey;
 
 use super::JournalOptions;
@@ -164,12 +163,7 @@ impl Replay {
         }
         if self.forgets {
             let keys = logs.replicas.keys().filter(|key| **key != NODE);
-            let has_run = if mutants::planted!("forgotten-replica-runs") {
-                0
-            } else {
-                options.highest_incarnation
-            };
-            let most = keys.map(|key| key.incarnation).fold(has_run, u32::max);
+            let most = keys.map(|key| key.incarnation).fold(options.highest_incarnation, u32::max);
             let doubt = Doubt { vote: true, end: Some(most.into()) };
             logs.replicas.entry(NODE).or_default().doubt = Some(doubt);
         }

@@ -217,9 +217,6 @@ impl Flusher {
             self.unclosed = batch.fresh > 0;
             self.write(batch).await?;
         }
-        if mutants::planted!("ack-before-head") {
-            batch.done.drain(..).for_each(|done| done(Ok(())));
-        }
         self.record_head().await?;
         for done in batch.done.drain(..) {
             done(Ok(()));
@@ -384,9 +381,7 @@ impl Flusher {
             self.relocator.choose(&state, self.options.settings.file_bytes.0);
             released
         };
-        let firsts =
-            if mutants::planted!("carried-vote-written-once") { batch.fresh } else { batch.firsts };
-        for JournalFrame { key, fact, .. } in &batch.frames[..firsts] {
+        for JournalFrame { key, fact, .. } in &batch.frames[..batch.firsts] {
             if let FrameFact::Vote(_) | FrameFact::Doubt(_) = fact {
                 self.repeated.push(JournalFrame { key: *key, carried: true, fact: fact.clone() });
             }

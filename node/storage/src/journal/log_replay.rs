@@ -133,8 +133,7 @@ impl ReplayedLog {
     pub(super) fn vote(&mut self, vote: Vote, carried: bool, file: u64) {
         self.vote_lost = false;
         self.vote_doubted &= carried;
-        let greater = self.vote.is_none_or(|known| known.rank() <= vote.rank());
-        if greater || mutants::planted!("last-vote-wins") {
+        if self.vote.is_none_or(|known| known.rank() <= vote.rank()) {
             self.vote = Some(vote);
             self.vote_file = file;
         }

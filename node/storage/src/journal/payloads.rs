@@ -5,7 +5,6 @@
 //! from its own log, and Raft never replaces an entry that is applied.
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 
 use super::frame::HEAD;
 use super::shard_log::ShardLog;
@@ -39,16 +38,12 @@ impl ShardLog {
         let state = self.handle.shared.lock();
         let row = state.logs.replicas.get(&self.key).and_then(|log| log.row(index));
         let Some(row) = row.filter(|row| row.term == term) else { return PayloadOnDisk::Gone };
-        let (number, frame_at) = match row.location {
-            Some(location) => (location.file, u64::from(location.at)),
-            None if mutants::planted!("reference-before-sync") => state.durable_to,
-            None => return PayloadOnDisk::Unsynced,
-        };
-        match state.files.get(&number) {
+        let Some(location) = row.location else { return PayloadOnDisk::Unsynced };
+        match state.files.get(&location.file) {
             Some(file) => PayloadOnDisk::Synced(PayloadLocation {
-                file: number,
+                file: location.file,
                 path: file.path.clone(),
-                at: frame_at + HEAD as u64,
+                at: u64::from(location.at) + HEAD as u64,
             }),
             None => PayloadOnDisk::Gone,
         }

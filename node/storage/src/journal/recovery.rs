@@ -101,11 +101,7 @@ pub(super) async fn recover(
         lost.push(tail);
     }
     let mut repeat = replay.repeat(&end.last, end.last_at);
-    let mut base = end.last.header.base;
-    if mutants::planted!("trust-the-tail") {
-        repeat.clear();
-        base = end.last.header.link();
-    }
+    let base = end.last.header.base;
     let damaged = |what: String| newest.file.damaged(end.last_at, what);
     let logs = replay.finish(options).map_err(damaged)?;
     repeat.extend(doubts(&logs));
@@ -134,9 +130,7 @@ async fn inspect_files(disk: &dyn Disk) -> Result<(Vec<Candidate>, u32), Journal
     let found = async {
         // If a kill interrupted a file's preparation, its directory entry may not be durable yet,
         // and the file is about to be used.
-        if !mutants::planted!("trust-the-listing") {
-            disk.sync_dir(DIR).await?;
-        }
+        disk.sync_dir(DIR).await?;
         slots(disk).await
     };
     let found = found.await.map_err(|source| JournalError::Io { path: DIR.to_owned(), source })?;

@@ -230,5 +230,4 @@ impl EntryRelocator {
 fn is_wasted_on(oldest: u64, state: &QueueState) -> bool {
     state.files.keys().rev().skip(1).all(|file| state.linked.contains(file))
         && state.logs.has_entries_of(oldest, LARGE_ENTRY)
-        && !mutants::planted!("linked-entries-carried")
 }

@@ -79,11 +79,11 @@ impl<'a> FlushReader<'a> {
     pub(super) async fn refuse_newer(&mut self) -> Result<(), JournalError> {
         let head = self.bytes(0, HEADER).await?;
         match FlushHeader::newer_version(&head) {
-            Some(found) if !mutants::planted!("newer-journal-is-empty") => {
+            Some(found) => {
                 let path = self.file.path.clone();
                 Err(JournalError::Newer { path, found, known: VERSION })
             }
-            _ => Ok(()),
+            None => Ok(()),
         }
     }
 
@@ -93,7 +93,7 @@ impl<'a> FlushReader<'a> {
         let follows = flush.header.journal == last.journal
             && flush.header.file == last.file
             && flush.header.base == last.link();
-        if !follows && !mutants::planted!("no-flush-chain") {
+        if !follows {
             return Ok(None);
         }
         self.at += u64::from(flush.header.total_len);

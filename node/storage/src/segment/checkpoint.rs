@@ -37,13 +37,13 @@ impl ReplicaStore {
         let replica = Self::new(context, key);
         let loaded = replica.load().await?;
         let applied = loaded.as_ref().map(|loaded| loaded.checkpoint.applied);
-        if applied < purged && !mutants::planted!("older-checkpoint-trusted") {
+        if applied < purged {
             // Checked first, because the segments above this checkpoint may be the only copy.
             let found = if applied.is_some() { "an older copy" } else { "missing" };
             let what = format!("it is {found}: the journal was cut above the newest checkpoint");
             return Err(StoreError::Damaged { path: replica.checkpoint_path(), offset: 0, what });
         }
-        if loaded.is_some() && !mutants::planted!("found-name-not-synced") {
+        if loaded.is_some() {
             // The previous process may have died before the rename was durable, and from now on the
             // log may be purged up to this checkpoint.
             replica.sync_folders().await.map_err(io_error(&replica.checkpoint_path()))?;
@@ -172,7 +172,7 @@ impl ReplicaStore {
         if len < extent.bytes {
             return damaged(len, "the file is shorter");
         }
-        if len > extent.bytes && !pulled && !mutants::planted!("trust-above-checkpoint") {
+        if len > extent.bytes && !pulled {
             let cut =
                 async { disk.open(&path, OpenMode::Write).await?.set_len(extent.bytes).await };
             cut.await.map_err(io_error(&path))?;
@@ -224,14 +224,9 @@ impl ReplicaStore {
         if !mutants::planted!("checkpoint-without-sync") {
             self.sync().await?;
         }
-        if mutants::planted!("unlink-before-checkpoint") {
-            self.retire(&extents, cut.applied.index).await;
-        }
         let encoded = manifest::encode(self.key, &cut, rows, &files);
         let checkpoint = self.publish(encoded).await?;
-        if !mutants::planted!("never-unlink") {
-            self.retire(&extents, cut.applied.index).await;
-        }
+        self.retire(&extents, cut.applied.index).await;
         Ok(checkpoint)
     }
 
@@ -284,7 +279,6 @@ fn extent_of(key: &[u8], value: &[u8]) -> Option<(TopicPartition, PartitionExten
 
 /// Returns the files of a partition as of the cut at `index`, where its row was `row`.
 fn files_at(partition: &PartitionSegments, row: &PartitionExtent, index: u64) -> Vec<FileExtent> {
-    let index = if mutants::planted!("checkpoint-lists-later-swap") { u64::MAX } else { index };
     let log = partition.log_at(index).into_iter().filter_map(|segment| extent(segment, row));
     let unfinished = row.rewrite.filter(|rewrite| rewrite.bytes > 0).map(|rewrite| FileExtent {
         base: rewrite.base,

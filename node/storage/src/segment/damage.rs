@@ -1,7 +1,6 @@
 //! Tracks the damaged ranges of a replica's segments that await repair, and keeps copies of the
 //! most recent ones for an operator to inspect. Never repairs or serves them.
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 
 use super::frame::HEAD;
@@ -95,9 +94,6 @@ impl ReplicaStore {
     /// Records a segment's missing file as damage and returns the error.
     pub(super) fn missing_file(&self, key: SegmentKey) -> StoreError {
         let what = "the file is missing".to_owned();
-        if mutants::planted!("missing-file-passed-over") {
-            return StoreError::Damaged { path: self.path(key), offset: 0, what };
-        }
         self.met(key, Flaw { position: 0, end: None, offset: Some(key.base), what })
     }
 

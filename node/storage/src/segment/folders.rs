@@ -58,7 +58,7 @@ impl StoreContext {
     async fn shrink_file(&self, path: &str) -> io::Result<bool> {
         let file = self.disk.open(path, OpenMode::Existing).await?;
         let rest = file.len().await?.saturating_sub(FREED_PER_STEP);
-        if rest > 0 && (file.names().await? == 1 || mutants::planted!("shared-file-shrunk")) {
+        if rest > 0 && file.names().await? == 1 {
             return file.set_len(rest).await.map(|()| false);
         }
         // The last handle would free the blocks, on the runtime's thread.
@@ -98,7 +98,7 @@ impl ReplicaStore {
     pub(super) async fn make_folder(&self, folder: &str) -> Result<(), StoreError> {
         // Hold the lock: a removal between the check and the creation would leak the folder.
         let ended = self.ended.lock().await;
-        if *ended && !mutants::planted!("removed-replica-comes-back") {
+        if *ended {
             return Err(io_error(folder)(io::Error::other("this replica has ended")));
         }
         self.context.disk.create_dir(folder).await.map_err(io_error(folder))

@@ -97,7 +97,7 @@ fn checksum(head: &[u8], stamp: &[u8]) -> u32 {
 
 /// Whether the body matches the batch's own checksum, the last four bytes of the stamp.
 fn is_whole(stamp: &[u8], body: &[u8]) -> bool {
-    stamp.ends_with(&crc32c::crc32c(body).to_be_bytes()) || mutants::planted!("body-unverified")
+    stamp.ends_with(&crc32c::crc32c(body).to_be_bytes())
 }
 
 /// The result of decoding at a position of a segment.

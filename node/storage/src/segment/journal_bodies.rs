@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::BytesMut;
 use tokio::sync::OnceCell;
 use waymark_node_base::coverage_marks::mark;
-use waymark_node_base::mutants;
 
 use super::body_ref::{BodyRef, ROW};
 use super::frame::SegmentFrame;
@@ -138,9 +137,9 @@ impl ReplicaStore {
         // Journal files are recycled, so this path may have new content since the lookup.
         let is_still_there =
             log.payload_on_disk(index, term) == PayloadOnDisk::Synced(payload.clone());
-        if !is_still_there && !mutants::planted!("link-to-a-reused-file") {
+        if !is_still_there {
             // Earlier references still need a link that already existed.
-            if is_new || mutants::planted!("needed-name-removed") {
+            if is_new {
                 self.unlink(key, payload.file).await;
             }
             return Ok(Referred::No);
@@ -161,9 +160,7 @@ impl ReplicaStore {
         // Add the rows last: after an earlier failure, the write is retried at the same position.
         file.add_references(rows.freeze()).await.map_err(io_error(&path))?;
         // The file of references may be new too.
-        if !mutants::planted!("second-name-not-synced") {
-            self.mark_folder_unsynced(key.at);
-        }
+        self.mark_folder_unsynced(key.at);
         // The rows take a handle too. The caller syncs a file that is no longer cached.
         if self.context.handles() > self.context.settings.open_files as usize {
             self.let_go(key);

@@ -5,7 +5,6 @@
 use std::io;
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 
 use super::store_context::StoreContext;
 use crate::disk::{BLOCK, Disk, OpenMode};
@@ -17,8 +16,7 @@ const LINK: &str = "probe/link";
 impl StoreContext {
     /// Probes the file system if references are configured, and records the result.
     pub(crate) async fn probe(&self) {
-        if self.settings.refer_bytes.in_memory() == 0 || mutants::planted!("file-system-not-probed")
-        {
+        if self.settings.refer_bytes.in_memory() == 0 {
             return;
         }
         let failure = link_and_punch(self.disk.as_ref()).await.err();
@@ -43,7 +41,7 @@ fn cannot(step: &'static str) -> impl Fn(io::Error) -> String {
 
 /// Returns the first step that fails, as text for an operator.
 async fn link_and_punch(disk: &dyn Disk) -> Result<(), String> {
-    if !disk.holes_free_space() && !mutants::planted!("any-hole-frees-space") {
+    if !disk.holes_free_space() {
         return Err("a hole frees space only on ext4, XFS, F2FS and tmpfs, under Linux".to_owned());
     }
     disk.remove_dir(FOLDER).await.map_err(cannot("remove a folder"))?;

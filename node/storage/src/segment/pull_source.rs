@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 
 use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
@@ -44,9 +43,6 @@ impl ReplicaStore {
             }
             opened => opened?,
         };
-        if mutants::planted!("damage-spreads") {
-            return file.read_at(from, most).await.map_err(io_error(&path));
-        }
         let there = file.len().await.map_err(io_error(&path))?;
         // Bytes beyond `written` belong to a pull or a write in progress, not to the segment.
         let to = Some(self.written(key)).filter(|written| *written > 0).unwrap_or(there);

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use tokio::task::yield_now;
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 
 use super::frame::{BatchSpan, batch_len};
@@ -64,7 +63,7 @@ impl ReplicaStore {
         to: i64,
     ) -> Result<[u8; 16], StoreError> {
         // Never digest a partial range: a lagging replica would appear to have diverged.
-        if from < to && !mutants::planted!("partial-range-digest") {
+        if from < to {
             self.locate(at, to)?;
         }
         let (mut digest, mut offset, mut in_turn) = (Digest::default(), from, 0);

@@ -35,11 +35,8 @@ struct HoldersVersion {
 
 impl HoldersVersion {
     fn of(holders: &Holders) -> Self {
-        let count = holders.len();
-        if mutants::planted!("repaired-bodies-kept") {
-            return Self { count, revisions: 0 };
-        }
-        Self { count, revisions: holders.iter().map(|(replica, key)| replica.revision(*key)).sum() }
+        let revisions = holders.iter().map(|(replica, key)| replica.revision(*key)).sum();
+        Self { count: holders.len(), revisions }
     }
 }
 
@@ -94,9 +91,6 @@ impl Reclaimer {
         self.done.retain(|file, _| held.contains_key(file));
         held.retain(|file, holders| {
             let version = HoldersVersion::of(holders);
-            if mutants::planted!("only-bodies-punched") {
-                self.done.entry(*file).or_insert(Punched { holders: version, bytes: 0 });
-            }
             self.done.get(file).is_none_or(|punched| punched.holders != version)
                 && has_left_the_journal(*file, holders)
         });
@@ -184,7 +178,7 @@ async fn check_links(holders: Holders) {
 
 fn has_left_the_journal(file: u64, holders: &Holders) -> bool {
     let log = holders.first().and_then(|(replica, _)| replica.entries.get());
-    log.is_some_and(|log| !log.is_in_journal(file)) || mutants::planted!("punched-in-the-journal")
+    log.is_some_and(|log| !log.is_in_journal(file))
 }
 
 /// Punches out the whole blocks of a journal file that none of `bodies` needs, and returns their
@@ -202,7 +196,7 @@ async fn punch(
     // proves that there is no other link.
     let are_all_there = holders.iter().all(|(replica, key)| replica.holds(*key, number));
     let are_all = are_all_there && names == holders.len() as u64;
-    if !are_all && !mutants::planted!("punched-in-the-journal") {
+    if !are_all {
         return Ok(None);
     }
     let mut bytes = 0;

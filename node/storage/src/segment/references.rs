@@ -179,9 +179,7 @@ impl ReplicaStore {
         if is_sealed && self.references(key).rows() > 0 {
             return Ok(());
         }
-        if !mutants::planted!("references-above-checkpoint") {
-            self.cut_references(key, bytes).await?;
-        }
+        self.cut_references(key, bytes).await?;
         let references = self.references(key);
         let rows = self.referred(key).await?;
         let needed: BTreeSet<u64> = rows.into_iter().map(|row| row.file).collect();

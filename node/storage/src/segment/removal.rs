@@ -90,8 +90,7 @@ impl ReplicaStore {
     fn take_obsolete(&self) -> Vec<PendingRemoval> {
         let mut known = self.known();
         let mut obsolete = std::mem::take(&mut known.obsolete);
-        obsolete
-            .retain(|gone| !known.has_back(*gone) || mutants::planted!("removes-restored-files"));
+        obsolete.retain(|gone| !known.has_back(*gone));
         for gone in &obsolete {
             if let PendingRemoval::Partition(at) = gone
                 && !mutants::planted!("removed-folder-synced")

@@ -180,12 +180,6 @@ impl Rebuild {
     #[boxed]
     pub async fn take(&mut self, data: Bytes) -> Result<(), StoreError> {
         self.given.extend_from_slice(&data);
-        if mutants::planted!("repair-unverified") {
-            let raw = self.given.split().freeze();
-            self.expected = None;
-            self.taken.push((self.done, self.done + raw.len() as u64));
-            return self.write(vec![raw]).await;
-        }
         while let Some(len) = self.next_given()? {
             let frame = self.given.split_to(len).freeze();
             self.taken.push((self.done, self.done + len as u64));
@@ -265,9 +259,6 @@ impl Rebuild {
         }
         if self.done != written || self.expected.is_some_and(|expected| expected != next) {
             return Err(self.busy("what was written meanwhile is damaged too"));
-        }
-        if mutants::planted!("references-removed-first") {
-            replica.forget_references(self.key).await?;
         }
         self.take_the_name().await?;
         // Drop the handle now, so that the old file is never written even if a later step fails.

@@ -225,10 +225,7 @@ impl ReplicaStore {
         if !self.context.is_full() {
             return;
         }
-        let _turn = match mutants::planted!("room-not-in-turn") {
-            false => Some(self.context.waiting_for_room.lock().await),
-            true => None,
-        };
+        let _turn = self.context.waiting_for_room.lock().await;
         loop {
             let room = self.context.room.notified();
             if !self.context.is_full() {

@@ -5,7 +5,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use waymark_node_base::mutants;
 use waymark_node_state::Row;
 
 use super::replica::ReplicaStore;
@@ -38,9 +37,7 @@ impl ReplicaStore {
 
     /// Waits for the change of a cancelled checkpoint, which must not follow a `refill`.
     pub(super) async fn until_rows_are_changed(&self) {
-        if !mutants::planted!("rows-changed-after-refill") {
-            drop(self.changing_rows.lock().await);
-        }
+        drop(self.changing_rows.lock().await);
     }
 
     fn change_rows(&self, changes: &[Row]) -> Result<Rows, StoreError> {
@@ -48,7 +45,7 @@ impl ReplicaStore {
             let tables = &self.context.tables;
             let generation = tables.generation();
             let whole = self.filled.load(Ordering::SeqCst) == generation;
-            if !whole && !mutants::planted!("empty-tables-believed") {
+            if !whole {
                 self.fill(&self.checkpoint_rows())?;
             }
             tables.write(self.key, changes)?;

@@ -10,7 +10,6 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::future::try_join_all;
 use tokio::sync::OnceCell;
-use waymark_node_base::mutants;
 
 use super::body_ref::{BodyRef, ROW, RefRows};
 use super::frame::HEAD;
@@ -243,7 +242,7 @@ impl DiskFile for SegmentFile {
     }
 
     async fn sync(&self) -> io::Result<()> {
-        if self.references.rows() > 0 && !mutants::planted!("references-not-synced") {
+        if self.references.rows() > 0 {
             match self.written_rows.get() {
                 Some(rows) => rows.sync().await?,
                 None => self.rows().await?.sync().await?,

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 use waymark_proto::ids::ReplicaKey;
 
 use super::folders::partition_of;
@@ -90,7 +89,6 @@ impl ReplicaStore {
     ) -> Result<Option<Manifest>, StoreError> {
         let path = self.note_path();
         let file = match self.context.disk.open(&path, OpenMode::Read).await {
-            _ if mutants::planted!("pull-starts-over") => return Ok(None),
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             file => file.map_err(io_error(&path))?,
         };
@@ -140,10 +138,8 @@ impl ReplicaStore {
             let to = reached.min(most).max(from);
             let pulled = Pulled { from, to, checked: from, intact: None, reached, settled: from };
             self.known().pulled.insert(key, pulled);
-            if !mutants::planted!("pulled-name-not-synced") {
-                // The previous process may have died before the directory entry was durable.
-                self.mark_folder_unsynced(key.at);
-            }
+            // The previous process may have died before the directory entry was durable.
+            self.mark_folder_unsynced(key.at);
         }
         Ok(())
     }

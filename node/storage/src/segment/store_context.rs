@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use waymark_node_base::mutants;
 use waymark_node_config::StoreSection;
 
 use super::journal_bodies::WrittenLately;
@@ -122,11 +121,7 @@ impl StoreContext {
 
     /// Number of handles of segments and of their `.refs` files.
     pub(super) fn segment_handles(&self) -> usize {
-        let logs = self.open.load(Ordering::Relaxed);
-        if mutants::planted!("handles-unbounded") {
-            return logs;
-        }
-        logs + self.open_rows.load(Ordering::Relaxed)
+        self.open.load(Ordering::Relaxed) + self.open_rows.load(Ordering::Relaxed)
     }
 
     /// Number of all handles that count towards `open_files`.
@@ -136,19 +131,17 @@ impl StoreContext {
 
     /// Whether one sync of the whole disk may stand for those of its files (S6).
     pub(super) fn may_sync_all(&self) -> bool {
-        self.disk.tells_of_every_failure() || mutants::planted!("silent-syncfs-trusted")
+        self.disk.tells_of_every_failure()
     }
 
     /// Syncs the whole disk. Callers that wait for their turn together share one sync, so none may
     /// be cancelled.
     pub(super) async fn sync_all(&self) -> io::Result<()> {
         let begun_before = self.syncs_of_all.load(Ordering::SeqCst);
-        let is_under_way = || self.syncing_all.try_lock().is_err();
-        let joins_late = mutants::planted!("earlier-syncfs-shared") && is_under_way();
         // All replicas share one handle, and only one of them would see an error.
         let _turn = self.syncing_all.lock().await;
         self.trusted().map_err(io::Error::other)?;
-        if self.syncs_of_all.load(Ordering::SeqCst) > begun_before || joins_late {
+        if self.syncs_of_all.load(Ordering::SeqCst) > begun_before {
             return Ok(());
         }
         let mut runs = self.short_runs.take(1);
@@ -170,11 +163,7 @@ impl StoreContext {
             let written = tokio::spawn(async move {
                 let _turn = this.syncing_all.lock().await;
                 let outcome = this.write_back(step).await;
-                if mutants::planted!("write-back-error-ignored") {
-                    Ok(())
-                } else {
-                    this.synced(outcome)
-                }
+                this.synced(outcome)
             });
             written.await.map_err(io::Error::other)??;
         }

@@ -9,7 +9,6 @@ use std::io;
 use std::sync::Arc;
 
 use tokio::sync::MutexGuard;
-use waymark_node_base::mutants;
 
 use super::key::SegmentKey;
 use super::partition::Segment;
@@ -137,8 +136,7 @@ impl ReplicaStore {
     /// Makes all written bytes and all new directory entries durable.
     pub(super) async fn sync(&self) -> Result<(), StoreError> {
         let due = self.unsynced(1);
-        let has_closed =
-            self.known().has_closed_unsynced() && !mutants::planted!("closed-file-synced-alone");
+        let has_closed = self.known().has_closed_unsynced();
         if has_closed || (due.len() > SINGLE_SYNCS && self.context.may_sync_all()) {
             self.sync_everything().await?;
             self.mark_synced(&due);
@@ -165,10 +163,8 @@ impl ReplicaStore {
     /// Ends a turn to prepare, and waits for those of the replicas that have joined.
     pub(super) async fn until_all_are_prepared(&self, turn: MutexGuard<'_, ()>) {
         drop(turn);
-        if !mutants::planted!("syncfs-before-others-are-ready") {
-            // The lock is fair.
-            drop(self.context.preparing.lock().await);
-        }
+        // The lock is fair.
+        drop(self.context.preparing.lock().await);
     }
 
     /// Resolves when another replica plans a whole-disk sync that this one needs too. Each such

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use waymark_node_base::mutants;
 use waymark_proto::ids::ReplicaKey;
 
 use super::key::SegmentKey;
@@ -56,7 +55,7 @@ impl ShortRuns {
         let (limit, mut bytes) = (self.step.lock().now() as u64, 0);
         let last = taken.iter().position(|run| {
             bytes += run.len();
-            bytes >= limit && !mutants::planted!("written-back-at-once")
+            bytes >= limit
         });
         let count = last.map_or(taken.len(), |last| last + 1);
         (count > 0).then(|| taken.drain(..count).collect())

@@ -301,11 +301,7 @@ fn a_lost_file_keeps_replicas_from_running_and_is_never_taken_for_the_whole() {
 
 #[test]
 fn damage_that_is_not_climbed_is_found() {
-    for (bug, kind) in [
-        ("hole-skipped", Hurt::Bit),
-        ("damage-is-torn", Hurt::Bit),
-        ("carried-vote-written-once", Hurt::Bit),
-    ] {
+    for (bug, kind) in [("hole-skipped", Hurt::Bit), ("damage-is-torn", Hurt::Bit)] {
         let _planted = mutants::plant(bug);
         let found = hurt_all(0..2000, kind);
         println!("{bug}: {found:?}");

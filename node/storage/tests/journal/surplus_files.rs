@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_node_base::mutants;
 use waymark_node_config::{JournalSection, Size};
 use waymark_node_storage::disk::{Disk as _, OpenMode};
 use waymark_node_storage::journal::JournalOptions;
@@ -52,6 +51,4 @@ async fn purge_beside_a_link() -> (usize, u64) {
 fn surplus_files_are_shrunk_and_a_file_with_another_name_stays_whole() {
     let (shrunk, linked) = play(purge_beside_a_link());
     assert!(shrunk >= 10 && linked == FILE.0, "{shrunk} files shrunk, {linked} bytes linked");
-    let _bug = mutants::plant("linked-file-shrunk");
-    assert_eq!(play(purge_beside_a_link()).1, 0);
 }

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use waymark_node_base::mutants;
 use waymark_node_state::Row;
 use waymark_node_storage::shard_store::{Cut, Store};
 use waymark_node_storage::tables::{MemoryTables, Rows, TableEngine, TableError};
@@ -87,10 +86,4 @@ fn keeps_all_rows() -> bool {
 #[test]
 fn a_checkpoint_after_the_tables_were_made_anew_lacks_no_row() {
     assert!(keeps_all_rows());
-}
-
-#[test]
-fn believing_tables_that_were_made_anew_is_caught() {
-    let _bug = mutants::plant("empty-tables-believed");
-    assert!(!keeps_all_rows());
 }

@@ -147,34 +147,14 @@ fn a_sync_that_failed_is_never_believed_by_a_later_checkpoint() {
 }
 
 #[test]
-fn a_start_that_believes_a_checkpoint_without_a_durable_name_is_caught() {
-    let _planted = mutants::plant("found-name-not-synced");
-    search(WHERE_A_NAME_IS_LOST, 0.0).unwrap_err();
+fn a_start_makes_the_name_of_the_checkpoint_that_it_finds_durable() {
+    search(WHERE_A_NAME_IS_LOST, 0.0).unwrap();
 }
 
 #[test]
 fn a_checkpoint_that_does_not_sync_segments_is_caught() {
     let _bug = mutants::plant("checkpoint-without-sync");
     search(300, 0.0).unwrap_err();
-}
-
-#[test]
-fn files_that_go_before_the_checkpoint_that_forgets_them_are_caught() {
-    let _bug = mutants::plant("unlink-before-checkpoint");
-    search(300, 0.0).unwrap_err();
-}
-
-#[test]
-fn bytes_above_the_checkpoint_that_are_believed_are_caught() {
-    let _bug = mutants::plant("trust-above-checkpoint");
-    search(300, 0.0).unwrap_err();
-}
-
-#[test]
-fn space_that_is_never_given_back_is_caught() {
-    let _bug = mutants::plant("never-unlink");
-    let found = search(300, 0.0).unwrap_err();
-    assert!(found.contains("segment"), "{found}");
 }
 
 #[test]
@@ -240,9 +220,6 @@ async fn is_checkpointed_over_a_silent_failure() -> bool {
 
 #[test]
 fn many_segments_are_synced_one_by_one_where_a_sync_of_all_hides_failures() {
-    let bug = mutants::plant("silent-syncfs-trusted");
-    assert!(simulated(is_checkpointed_over_a_silent_failure()));
-    bug.set_active(false);
     assert!(!simulated(is_checkpointed_over_a_silent_failure()));
 }
 

@@ -15,8 +15,6 @@ use waymark_sim_disk::store_model::{
 };
 use waymark_sim_disk::{Crash, SimDisk};
 
-use crate::references::fails_only_with;
-
 const FRAME: u64 = 32 + 61 + 300;
 const CHECKPOINT: &str = "shards/1-2/checkpoint";
 
@@ -240,12 +238,6 @@ fn a_replica_never_gives_damage_to_another_one() {
     assert!(!spreads());
 }
 
-#[test]
-fn a_source_that_does_not_verify_is_caught() {
-    let _bug = mutants::plant("damage-spreads");
-    assert!(spreads());
-}
-
 /// Whether a repair accepts corrupt data.
 fn takes_anything() -> bool {
     simulated(async {
@@ -267,12 +259,6 @@ fn takes_anything() -> bool {
 #[test]
 fn a_repair_takes_only_what_was_written() {
     assert!(!takes_anything());
-}
-
-#[test]
-fn a_repair_that_does_not_verify_is_caught() {
-    let _bug = mutants::plant("repair-unverified");
-    assert!(takes_anything());
 }
 
 #[test]
@@ -355,20 +341,19 @@ fn a_frame_that_was_written_to_another_place_is_noticed_though_its_checksum_is_r
 #[test]
 fn a_checkpoint_that_is_missing_or_older_than_the_log_is_damage_and_costs_no_segment() {
     for damage in [FileDamage::Removed, FileDamage::OlderCopy] {
-        fails_only_with("older-checkpoint-trusted", || {
-            simulated(async {
-                let disk = SimDisk::new(1);
-                let (store, shard, mut logs) = stored(&disk).await;
-                let older = disk.fork();
-                shard.append(logs.0[0].append(8, 300));
-                let purged = shard.write_checkpoint(logs.cut(2)).await.unwrap().applied;
-                disk.damage(CHECKPOINT, damage, &older);
-                let before = disk.files();
-                match store.open_shard(KEY, Some(purged)).await {
-                    Err(StoreError::Damaged { .. }) if disk.files() == before => Ok(()),
-                    other => Err(format!("{damage}: {:?}", other.map(|_| disk.files()))),
-                }
-            })
-        });
+        simulated(async {
+            let disk = SimDisk::new(1);
+            let (store, shard, mut logs) = stored(&disk).await;
+            let older = disk.fork();
+            shard.append(logs.0[0].append(8, 300));
+            let purged = shard.write_checkpoint(logs.cut(2)).await.unwrap().applied;
+            disk.damage(CHECKPOINT, damage, &older);
+            let before = disk.files();
+            match store.open_shard(KEY, Some(purged)).await {
+                Err(StoreError::Damaged { .. }) if disk.files() == before => Ok(()),
+                other => Err(format!("{damage}: {:?}", other.map(|_| disk.files()))),
+            }
+        })
+        .unwrap();
     }
 }

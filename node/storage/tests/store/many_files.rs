@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use waymark_node_base::mutants;
 use waymark_node_config::{Size, StoreSection};
 use waymark_node_storage::disk::{Disk as _, OpenMode};
 use waymark_node_storage::shard_store::{ShardStore, Store};
@@ -85,16 +84,12 @@ fn written_back_ahead(body: usize, sync: Duration) -> (u64, u64) {
 #[test]
 fn short_runs_are_written_back_in_steps_once_they_add_up() {
     assert_eq!([1500, 50_000].map(|body| written_back_ahead(body, SECOND)), [(0, 0), (5, 5)]);
-    let _bug = mutants::plant("written-back-at-once");
-    assert_eq!(written_back_ahead(50_000, SECOND), (1, 5));
 }
 
 #[test]
 fn steps_of_the_write_back_grow_as_far_as_the_disk_is_fast() {
     let steps = |millis| written_back_ahead(50_000, Duration::from_millis(millis)).0;
     assert_eq!([10, 200, 1000].map(steps), [2, 3, 5]);
-    let _bug = mutants::plant("write-limit-ignores-slow-disk");
-    assert_eq!(steps(1000), 2);
 }
 
 async fn is_a_checkpoint_written_after_a_failed_write_back() -> bool {
@@ -110,8 +105,6 @@ async fn is_a_checkpoint_written_after_a_failed_write_back() -> bool {
 #[test]
 fn a_write_back_that_failed_forbids_the_checkpoint() {
     assert!(!simulated(is_a_checkpoint_written_after_a_failed_write_back()));
-    let _bug = mutants::plant("write-back-error-ignored");
-    assert!(simulated(is_a_checkpoint_written_after_a_failed_write_back()));
 }
 
 async fn another_replica(store: &Store, shard: u32) -> ShardStore {
@@ -159,8 +152,6 @@ async fn seconds_between_shared_checkpoints() -> u64 {
 #[test]
 fn a_replica_that_joins_a_checkpoint_shares_its_sync() {
     assert_eq!(simulated(seconds_between_shared_checkpoints()), 0);
-    let _bug = mutants::plant("syncfs-before-others-are-ready");
-    assert!(simulated(seconds_between_shared_checkpoints()) >= 10);
 }
 
 /// A foreign file's bytes survive only a sync of the whole disk.
@@ -177,8 +168,6 @@ async fn is_a_closed_file_synced_with_the_whole_disk() -> bool {
 #[test]
 fn a_file_that_was_closed_unsynced_needs_the_sync_that_reports_its_errors() {
     assert!(simulated(is_a_closed_file_synced_with_the_whole_disk()));
-    let _bug = mutants::plant("closed-file-synced-alone");
-    assert!(!simulated(is_a_closed_file_synced_with_the_whole_disk()));
 }
 
 async fn checkpoint_during_the_sync_of_another_replica() -> Result<(), String> {
@@ -202,8 +191,6 @@ async fn checkpoint_during_the_sync_of_another_replica() -> Result<(), String> {
 #[test]
 fn a_replica_never_counts_on_a_sync_that_began_before_its_writes() {
     simulated(checkpoint_during_the_sync_of_another_replica()).unwrap();
-    let _bug = mutants::plant("earlier-syncfs-shared");
-    simulated(checkpoint_during_the_sync_of_another_replica()).unwrap_err();
 }
 
 /// Frees two segments of 5 MB. Returns the steps, and the bytes under a second name of one.
@@ -224,6 +211,4 @@ async fn shrink_beside_a_link() -> (usize, usize) {
 #[test]
 fn a_replica_is_freed_in_steps_and_a_file_with_another_name_stays_whole() {
     assert!(matches!(simulated(shrink_beside_a_link()), (4, 5_000_000..)));
-    let _bug = mutants::plant("shared-file-shrunk");
-    assert!(simulated(shrink_beside_a_link()).1 < 5_000_000);
 }

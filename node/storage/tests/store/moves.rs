@@ -1,7 +1,6 @@
 //! A checkpoint of any entry lists the segments of that entry while a partition leaves a shard and
 //! returns, however far apply has run ahead (S39).
 
-use waymark_node_base::mutants;
 use waymark_node_state::command::{Produce, ProduceItem};
 use waymark_node_state::compaction::RewrittenBatch;
 use waymark_node_state::moves::PartitionMoveStep::{Copy, Drop, Freeze, Install, Leave, Receive};
@@ -86,9 +85,10 @@ async fn goes_on_from(cut: u64) -> bool {
 
 #[test]
 fn a_restart_goes_on_from_every_entry_of_a_partition_that_leaves_and_returns() {
-    mutants::holds_unless("segment-name-returns", || {
-        (1..=LAST).all(|cut| simulated(goes_on_from(cut)))
-    });
+    assert!(
+        (1..=LAST).all(|cut| simulated(goes_on_from(cut))),
+        "a restart does not go on from some entry"
+    );
 }
 
 #[test]

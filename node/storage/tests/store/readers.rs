@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_node_config::JournalSection;
 use waymark_node_storage::journal::{Journal, JournalOptions, ShardLog};
 use waymark_node_storage::raft_record::{EntryKind, LogEntry, LogId};
@@ -61,13 +60,14 @@ fn a_follower_keeps_only_small_and_unapplied_entries_in_memory() {
 
 #[test]
 fn an_entry_that_is_applied_before_its_sync_stays_readable() {
-    mutants::holds_unless("unsynced-entry-uncached", || {
-        simulated(async {
-            let follower = Follower::start().await;
-            let entry = follower.append(1, LARGE);
-            follower.shard.note_applied(1);
-            follower.log.read(1, 2, usize::MAX).await.is_ok_and(|read| read == [entry])
-        })
+    simulated(async {
+        let follower = Follower::start().await;
+        let entry = follower.append(1, LARGE);
+        follower.shard.note_applied(1);
+        assert!(
+            follower.log.read(1, 2, usize::MAX).await.is_ok_and(|read| read == [entry]),
+            "the entry cannot be read"
+        );
     });
 }
 

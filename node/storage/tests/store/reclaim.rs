@@ -65,65 +65,58 @@ fn short_retention_gives_space_back_from_files_that_it_shares_with_long_retentio
 
 #[test]
 fn a_small_body_in_every_file_does_not_keep_the_entries_around_it() {
-    fails_only_with("only-bodies-punched", || {
-        simulated(async {
-            let disk = SimDisk::new(1);
-            let life = Life::start(&disk, unhurried()).await.unwrap();
-            let mut logs = Logs::default();
-            for fill in 0..ROUNDS {
-                life.apply(&mut logs, Op::Append { number: LONG, fill, body: 500 });
-                life.append(Bytes::from(vec![fill; LARGE]));
-                life.checkpoint(&logs).await.unwrap();
-            }
-            sleep(FIFTEEN_MINUTES).await;
-            logs.check(&life.shard).await.unwrap();
-            holds_only_what_is_needed(&disk)
-        })
-    });
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let life = Life::start(&disk, unhurried()).await.unwrap();
+        let mut logs = Logs::default();
+        for fill in 0..ROUNDS {
+            life.apply(&mut logs, Op::Append { number: LONG, fill, body: 500 });
+            life.append(Bytes::from(vec![fill; LARGE]));
+            life.checkpoint(&logs).await.unwrap();
+        }
+        sleep(FIFTEEN_MINUTES).await;
+        logs.check(&life.shard).await.unwrap();
+        holds_only_what_is_needed(&disk)
+    })
+    .unwrap();
 }
 
 #[test]
 fn a_full_disk_takes_records_again_without_waiting_for_the_reclaim_interval() {
-    fails_only_with("full-disk-keeps-bodies", || {
-        simulated(async {
-            let disk = SimDisk::new(1);
-            let options = StoreSection { min_free_bytes: Size::kib(64), ..unhurried() };
-            let (life, mut logs) = sharing_files(&disk, options).await;
-            expire(&life, &mut logs).await;
-            sleep(Duration::from_secs(1)).await;
-            disk.set_faults(Faults { capacity: Some(disk.used()), ..Faults::default() });
-            let written = disk.given();
-            sleep(Duration::from_secs(60)).await;
-            holds_only_what_is_needed(&disk)?;
-            assert_eq!(disk.given(), written, "giving back writes nothing");
-            life.apply(&mut logs, Op::Append { number: SHORT, fill: 1, body: LARGE });
-            life.checkpoint(&logs).await.unwrap();
-            logs.check(&life.shard).await
-        })
-    });
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let options = StoreSection { min_free_bytes: Size::kib(64), ..unhurried() };
+        let (life, mut logs) = sharing_files(&disk, options).await;
+        expire(&life, &mut logs).await;
+        sleep(Duration::from_secs(1)).await;
+        disk.set_faults(Faults { capacity: Some(disk.used()), ..Faults::default() });
+        let written = disk.given();
+        sleep(Duration::from_secs(60)).await;
+        holds_only_what_is_needed(&disk)?;
+        assert_eq!(disk.given(), written, "giving back writes nothing");
+        life.apply(&mut logs, Op::Append { number: SHORT, fill: 1, body: LARGE });
+        life.checkpoint(&logs).await.unwrap();
+        logs.check(&life.shard).await
+    })
+    .unwrap();
 }
 
 #[test]
 fn the_bodies_of_a_repaired_segment_are_given_back() {
-    fails_only_with("repaired-bodies-kept", || {
-        simulated(async {
-            let disk = SimDisk::new(1);
-            let (life, logs) = sharing_files(&disk, unhurried()).await;
-            sleep(FIFTEEN_MINUTES + Duration::from_secs(1)).await;
-            let mut rebuild = life
-                .shard
-                .rebuild(SegmentKey::appended(logs.0[SHORT].at(), 0))
-                .await
-                .unwrap()
-                .unwrap();
-            assert_eq!(rebuild.lacking().await.unwrap(), None, "all of it is here");
-            rebuild.finish().await.unwrap();
-            let before = disk.used();
-            sleep(FIFTEEN_MINUTES).await;
-            logs.check(&life.shard).await.unwrap();
-            if disk.used() < before { Ok(()) } else { Err("it is stored twice".to_owned()) }
-        })
-    });
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let (life, logs) = sharing_files(&disk, unhurried()).await;
+        sleep(FIFTEEN_MINUTES + Duration::from_secs(1)).await;
+        let mut rebuild =
+            life.shard.rebuild(SegmentKey::appended(logs.0[SHORT].at(), 0)).await.unwrap().unwrap();
+        assert_eq!(rebuild.lacking().await.unwrap(), None, "all of it is here");
+        rebuild.finish().await.unwrap();
+        let before = disk.used();
+        sleep(FIFTEEN_MINUTES).await;
+        logs.check(&life.shard).await.unwrap();
+        if disk.used() < before { Ok(()) } else { Err("it is stored twice".to_owned()) }
+    })
+    .unwrap();
 }
 
 #[test]

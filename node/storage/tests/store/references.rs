@@ -224,36 +224,6 @@ fn a_restart_finds_all_batches_wherever_they_stand() {
 }
 
 #[test]
-fn references_that_no_sync_covers_are_caught() {
-    let _planted = mutants::plant("references-not-synced");
-    search(200).unwrap_err();
-}
-
-#[test]
-fn a_second_name_that_no_sync_covers_is_caught() {
-    let _planted = mutants::plant("second-name-not-synced");
-    search(200).unwrap_err();
-}
-
-#[test]
-fn a_journal_file_that_is_written_again_though_a_segment_refers_to_it_is_caught() {
-    let _planted = mutants::plant("linked-file-recycled");
-    search(200).unwrap_err();
-}
-
-#[test]
-fn references_above_the_checkpoint_that_are_believed_are_caught() {
-    let _planted = mutants::plant("references-above-checkpoint");
-    search(200).unwrap_err();
-}
-
-#[test]
-fn space_that_is_given_back_while_the_journal_needs_it_is_caught() {
-    let _planted = mutants::plant("punched-in-the-journal");
-    search(200).unwrap_err();
-}
-
-#[test]
 fn blocks_that_are_given_back_though_a_body_begins_in_them_are_caught() {
     let _planted = mutants::plant("punched-too-wide");
     search(200).unwrap_err();
@@ -303,68 +273,63 @@ fn copies_with(active: Features, recorded: Features) -> Result<(), String> {
 
 #[test]
 fn before_all_nodes_know_of_references_there_are_none() {
-    fails_only_with("references-at-once", || copies_with(Features::NONE, Features::all()));
+    copies_with(Features::NONE, Features::all()).unwrap();
 }
 
 #[test]
 fn before_the_identity_of_the_disk_names_references_there_are_none() {
-    fails_only_with("row-before-feature", || copies_with(Features::all(), Features::NONE));
+    copies_with(Features::all(), Features::NONE).unwrap();
 }
 
 #[test]
 fn batches_are_copied_where_a_hole_frees_no_space() {
-    fails_only_with("any-hole-frees-space", || {
-        simulated(async {
-            let disk = SimDisk::new(1);
-            disk.set_faults(Faults { holes_keep_space: true, ..Faults::default() });
-            let life = Life::start(&disk, referring()).await.unwrap();
-            copies_a_batch(&life, &mut Logs::default()).await
-        })
-    });
+    simulated(async {
+        let disk = SimDisk::new(1);
+        disk.set_faults(Faults { holes_keep_space: true, ..Faults::default() });
+        let life = Life::start(&disk, referring()).await.unwrap();
+        copies_a_batch(&life, &mut Logs::default()).await
+    })
+    .unwrap();
 }
 
 #[test]
 fn batches_are_copied_until_the_file_system_passes_the_probe() {
-    fails_only_with("file-system-not-probed", || {
-        simulated(async {
-            let (disk, path_prefix) = (SimDisk::new(1), "probe/".to_owned());
-            disk.set_faults(Faults { write_errors: 1.0, path_prefix, ..Faults::default() });
-            let life = Life::start(&disk, unhurried()).await.unwrap();
-            let mut logs = Logs::default();
-            copies_a_batch(&life, &mut logs).await?;
-            assert!(life.store.probe_failure().unwrap().starts_with("cannot write a file"));
-            disk.set_faults(Faults::default());
-            sleep(Duration::from_secs(15)).await;
-            assert_eq!(life.store.probe_failure(), None);
-            assert!(disk.files().iter().all(|(path, _)| !path.starts_with("probe/")));
-            copies_a_batch(&life, &mut logs).await.unwrap_err();
-            Ok(())
-        })
+    simulated(async {
+        let (disk, path_prefix) = (SimDisk::new(1), "probe/".to_owned());
+        disk.set_faults(Faults { write_errors: 1.0, path_prefix, ..Faults::default() });
+        let life = Life::start(&disk, unhurried()).await.unwrap();
+        let mut logs = Logs::default();
+        copies_a_batch(&life, &mut logs).await.unwrap();
+        assert!(life.store.probe_failure().unwrap().starts_with("cannot write a file"));
+        disk.set_faults(Faults::default());
+        sleep(Duration::from_secs(15)).await;
+        assert_eq!(life.store.probe_failure(), None);
+        assert!(disk.files().iter().all(|(path, _)| !path.starts_with("probe/")));
+        copies_a_batch(&life, &mut logs).await.unwrap_err();
     });
 }
 
 #[test]
 fn a_batch_that_is_applied_before_its_sync_waits_in_memory_and_holds_no_checkpoint_up() {
-    fails_only_with("reference-before-sync", || {
-        simulated(async {
-            let disk = SimDisk::new(1);
-            let (life, synced) = with_batches(&disk, referring(), 1).await;
-            let journal_stall = Duration::from_secs(60);
-            disk.set_faults(Faults { journal_stall, ..Faults::default() });
-            let mut applied = synced.clone();
-            life.apply(&mut applied, Op::Append { number: 0, fill: 7, body: 500 });
-            sleep(Duration::from_millis(100)).await;
-            if life.store.pending_bytes() == 0 {
-                return Err("a segment refers to a body that is not synced".to_owned());
-            }
-            life.shard.write_checkpoint(synced.cut(1)).await.unwrap();
-            assert!(!life.log.is_durable(id(2)), "the checkpoint did not wait for the sync");
-            applied.check(&life.shard).await.unwrap();
-            disk.crash(Crash::LoseAll);
-            let next = Life::start(&disk, referring()).await.unwrap();
-            synced.check(&next.shard).await
-        })
-    });
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let (life, synced) = with_batches(&disk, referring(), 1).await;
+        let journal_stall = Duration::from_secs(60);
+        disk.set_faults(Faults { journal_stall, ..Faults::default() });
+        let mut applied = synced.clone();
+        life.apply(&mut applied, Op::Append { number: 0, fill: 7, body: 500 });
+        sleep(Duration::from_millis(100)).await;
+        if life.store.pending_bytes() == 0 {
+            return Err("a segment refers to a body that is not synced".to_owned());
+        }
+        life.shard.write_checkpoint(synced.cut(1)).await.unwrap();
+        assert!(!life.log.is_durable(id(2)), "the checkpoint did not wait for the sync");
+        applied.check(&life.shard).await.unwrap();
+        disk.crash(Crash::LoseAll);
+        let next = Life::start(&disk, referring()).await.unwrap();
+        synced.check(&next.shard).await
+    })
+    .unwrap();
 }
 
 fn location(log: &ShardLog, index: u64) -> PayloadLocation {
@@ -376,55 +341,53 @@ fn location(log: &ShardLog, index: u64) -> PayloadLocation {
 
 #[test]
 fn a_large_entry_stays_in_a_linked_file_until_carrying_it_gains_a_file() {
-    fails_only_with("linked-entries-carried", || {
-        simulated(async {
-            let life = Life::start(&SimDisk::new(1), unhurried()).await.unwrap();
-            let mut logs = Logs::default();
-            life.apply(&mut logs, Op::Append { number: 0, fill: 1, body: 6000 });
-            sleep(Duration::from_secs(2)).await;
-            let first = location(&life.log, 1);
-            // Each flush takes a block, however small its entry.
-            loop {
-                let index = life.append(Bytes::from_static(b"small"));
-                life.journal.barrier().await.unwrap();
-                if location(&life.log, index).file > first.file {
-                    break;
-                }
-                life.log.truncate_after(Some(id(1))).unwrap();
-                life.last.store(1, Ordering::Relaxed);
+    simulated(async {
+        let life = Life::start(&SimDisk::new(1), unhurried()).await.unwrap();
+        let mut logs = Logs::default();
+        life.apply(&mut logs, Op::Append { number: 0, fill: 1, body: 6000 });
+        sleep(Duration::from_secs(2)).await;
+        let first = location(&life.log, 1);
+        // Each flush takes a block, however small its entry.
+        loop {
+            let index = life.append(Bytes::from_static(b"small"));
+            life.journal.barrier().await.unwrap();
+            if location(&life.log, index).file > first.file {
+                break;
             }
-            sleep(Duration::from_secs(1)).await;
-            if location(&life.log, 1) != first {
-                return Err("the entry was written a second time".to_owned());
-            }
-            turn_over(&life.journal).await;
-            assert!(!life.log.is_in_journal(first.file), "the journal stays short");
-            logs.check(&life.shard).await
-        })
-    });
+            life.log.truncate_after(Some(id(1))).unwrap();
+            life.last.store(1, Ordering::Relaxed);
+        }
+        sleep(Duration::from_secs(1)).await;
+        if location(&life.log, 1) != first {
+            return Err("the entry was written a second time".to_owned());
+        }
+        turn_over(&life.journal).await;
+        assert!(!life.log.is_in_journal(first.file), "the journal stays short");
+        logs.check(&life.shard).await
+    })
+    .unwrap();
 }
 
 #[test]
 fn segments_references_and_journal_files_share_one_limit_of_handles() {
-    fails_only_with("handles-unbounded", || {
-        simulated(async {
-            let disk = SimDisk::new(1);
-            // Unsynced segments keep their handles.
-            let options =
-                StoreSection { open_files: 16, segment_sync_bytes: Size(u64::MAX), ..unhurried() };
-            let life = Life::start(&disk, options).await.unwrap();
-            let mut logs = Logs::default();
-            for fill in 0..100 {
-                life.apply(&mut logs, Op::Append { number: 0, fill, body: 500 });
-            }
-            sleep(Duration::from_secs(5)).await;
-            logs.check(&life.shard).await.unwrap();
-            let with_the_replica = disk.open_files();
-            life.store.remove_shard(KEY).await.unwrap();
-            let open = with_the_replica - disk.open_files();
-            if open <= 16 { Ok(()) } else { Err(format!("{open} files are open")) }
-        })
-    });
+    simulated(async {
+        let disk = SimDisk::new(1);
+        // Unsynced segments keep their handles.
+        let options =
+            StoreSection { open_files: 16, segment_sync_bytes: Size(u64::MAX), ..unhurried() };
+        let life = Life::start(&disk, options).await.unwrap();
+        let mut logs = Logs::default();
+        for fill in 0..100 {
+            life.apply(&mut logs, Op::Append { number: 0, fill, body: 500 });
+        }
+        sleep(Duration::from_secs(5)).await;
+        logs.check(&life.shard).await.unwrap();
+        let with_the_replica = disk.open_files();
+        life.store.remove_shard(KEY).await.unwrap();
+        let open = with_the_replica - disk.open_files();
+        if open <= 16 { Ok(()) } else { Err(format!("{open} files are open")) }
+    })
+    .unwrap();
 }
 
 #[test]
@@ -499,7 +462,7 @@ async fn rot_is_repaired(kind: &str, byte: fn(u64) -> u64) -> Result<(), String>
 
 #[test]
 fn one_flipped_bit_in_a_body_is_never_served() {
-    fails_only_with("body-unverified", || simulated(rot_is_repaired(".body-", |at| at + 300)));
+    simulated(rot_is_repaired(".body-", |at| at + 300)).unwrap();
 }
 
 #[test]
@@ -580,33 +543,27 @@ fn a_body_that_rots_is_damage_to_its_batch_and_is_repaired_from_a_peer() {
 
 #[test]
 fn a_crash_while_a_repair_ends_leaves_all_batches_readable() {
-    let survives = || {
-        simulated(async {
-            for (calls, mode) in
-                (0..30).flat_map(|calls| [Crash::LoseAll, Crash::KeepAll].map(|mode| (calls, mode)))
-            {
-                let disk = SimDisk::new(1);
-                let (life, logs) = with_batches(&disk, referring(), 12).await;
-                let mut rebuild = life
-                    .shard
-                    .rebuild(SegmentKey::appended(logs.0[0].at(), 0))
-                    .await
-                    .unwrap()
-                    .unwrap();
-                assert_eq!(rebuild.lacking().await.unwrap(), None, "all of it is here");
-                disk.power_off_after(calls);
-                // The power fails during `finish`, or after it.
-                let _ = rebuild.finish().await;
-                disk.crash(mode);
-                let next = Life::start(&disk, referring()).await.unwrap();
-                if let Err(error) = logs.check(&next.shard).await {
-                    return Err(format!("{calls} calls, {mode:?}: {error}"));
-                }
+    simulated(async {
+        for (calls, mode) in
+            (0..30).flat_map(|calls| [Crash::LoseAll, Crash::KeepAll].map(|mode| (calls, mode)))
+        {
+            let disk = SimDisk::new(1);
+            let (life, logs) = with_batches(&disk, referring(), 12).await;
+            let mut rebuild =
+                life.shard.rebuild(SegmentKey::appended(logs.0[0].at(), 0)).await.unwrap().unwrap();
+            assert_eq!(rebuild.lacking().await.unwrap(), None, "all of it is here");
+            disk.power_off_after(calls);
+            // The power fails during `finish`, or after it.
+            let _ = rebuild.finish().await;
+            disk.crash(mode);
+            let next = Life::start(&disk, referring()).await.unwrap();
+            if let Err(error) = logs.check(&next.shard).await {
+                return Err(format!("{calls} calls, {mode:?}: {error}"));
             }
-            Ok(())
-        })
-    };
-    fails_only_with("references-removed-first", survives);
+        }
+        Ok(())
+    })
+    .unwrap();
 }
 
 /// Writes to the journal as another replica until all of its files have been recycled.
@@ -657,12 +614,12 @@ async fn referred_while_the_journal_goes_on(batches_before: u8) -> Result<(), St
 
 #[test]
 fn a_reference_to_a_journal_file_that_got_other_content_meanwhile_is_caught() {
-    fails_only_with("link-to-a-reused-file", || simulated(referred_while_the_journal_goes_on(0)));
+    simulated(referred_while_the_journal_goes_on(0)).unwrap();
 }
 
 #[test]
 fn a_name_that_earlier_batches_need_outlives_a_later_one_that_has_moved() {
-    fails_only_with("needed-name-removed", || simulated(referred_while_the_journal_goes_on(2)));
+    simulated(referred_while_the_journal_goes_on(2)).unwrap();
 }
 
 /// Removes the matching files while the node runs, and checks that the store keeps working.

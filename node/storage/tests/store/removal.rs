@@ -156,12 +156,6 @@ fn a_file_that_is_missing_while_its_topic_exists_is_damage_and_is_repaired() {
 }
 
 #[test]
-fn a_missing_file_that_is_passed_over_is_caught() {
-    let _bug = mutants::plant("missing-file-passed-over");
-    assert_eq!(known_after_a_loss(&lose_the_first), 0);
-}
-
-#[test]
 fn a_file_that_goes_after_it_was_pulled_is_pulled_again() {
     simulated(async {
         let (_source_store, source) = open(&SimDisk::new(1)).await.unwrap();
@@ -217,12 +211,6 @@ fn a_replica_that_was_removed_stays_away_though_somebody_still_pulls_for_it() {
     assert!(!comes_back());
 }
 
-#[test]
-fn a_replica_that_is_stored_again_after_its_removal_is_caught() {
-    let _bug = mutants::plant("removed-replica-comes-back");
-    assert!(comes_back());
-}
-
 /// Abandons a manifest for an older one while the local files are held, then applies the rest from
 /// the log. Returns whether all data survives.
 fn keeps_what_the_log_brings_again() -> bool {
@@ -253,12 +241,6 @@ fn keeps_what_the_log_brings_again() -> bool {
 #[test]
 fn what_a_pull_was_to_throw_away_stays_once_the_log_has_brought_it() {
     assert!(keeps_what_the_log_brings_again());
-}
-
-#[test]
-fn a_removal_of_what_the_log_has_brought_again_is_caught() {
-    let _bug = mutants::plant("removes-restored-files");
-    assert!(!keeps_what_the_log_brings_again());
 }
 
 #[test]

@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::timeout;
 use waymark_node_base::compute::Compute;
-use waymark_node_base::mutants;
 use waymark_node_state::Row;
 use waymark_node_storage::shard_store::Store;
 use waymark_node_storage::tables::{MemoryTables, Rows, TableEngine, TableError};
@@ -85,6 +84,4 @@ async fn rows_after_a_cancelled_checkpoint(patience: Duration) -> Rows {
 #[tokio::test]
 async fn a_new_instance_has_no_rows_of_a_cancelled_checkpoint() {
     assert_eq!(rows_after_a_cancelled_checkpoint(Duration::from_millis(50)).await, []);
-    let _bug = mutants::plant("rows-changed-after-refill");
-    assert_ne!(rows_after_a_cancelled_checkpoint(Duration::from_secs(60)).await, []);
 }

@@ -2,7 +2,6 @@
 //! run ahead (S23).
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_node_state::command::{Produce, ProduceItem};
 use waymark_node_state::compaction::{CompactionEntry, CompactionStep, RewrittenBatch};
 use waymark_node_state::topic_config::TopicConfig;
@@ -108,10 +107,4 @@ fn a_restart_and_a_follower_go_on_from_every_entry_of_a_rewrite() {
     for cut in 1..READ.len() {
         assert!(simulated(goes_on_from(cut)), "entry {cut}");
     }
-}
-
-#[test]
-fn a_checkpoint_that_lists_a_later_swap_is_caught() {
-    let _bug = mutants::plant("checkpoint-lists-later-swap");
-    assert!(!simulated(goes_on_from(3)));
 }

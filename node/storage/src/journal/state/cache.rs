@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::ReplicaKey;
 
 use super::{LogRow, ReplicaLog, ReplicaLogs};
@@ -85,8 +84,7 @@ impl ReplicaLogs {
         let Some(log) = self.replicas.get_mut(&key) else { return };
         let from = log.uncached_below.clamp(log.first, log.end());
         let rows = log.rows.range_mut(usize::try_from(from - log.first).unwrap_or(0)..);
-        let is_on_disk =
-            |row: &LogRow| row.location.is_some() || mutants::planted!("unsynced-entry-uncached");
+        let is_on_disk = |row: &LogRow| row.location.is_some();
         for (row, at) in rows.zip(from..=index).take_while(|(row, _)| is_on_disk(row)) {
             if row.len >= UNCACHED_EARLY {
                 self.cache.drop_payload(row);

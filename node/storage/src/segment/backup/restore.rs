@@ -4,7 +4,6 @@
 use std::io::{self, ErrorKind};
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_node_state::ShardState;
 use waymark_proto::ids::ReplicaKey;
 
@@ -61,8 +60,7 @@ async fn defect(
     if let Some(flaw) = found.extend(&file, key, whole.bytes, progress).await? {
         return Ok(Some(format!("is damaged at byte {}: {}", flaw.position, flaw.what)));
     }
-    let differs = found != whole && !mutants::planted!("backup-trusts-frames");
-    Ok(differs.then(|| "holds other records than the index says".to_owned()))
+    Ok((found != whole).then(|| "holds other records than the index says".to_owned()))
 }
 
 impl ShardManifest {

@@ -7,7 +7,6 @@ use std::io::{self, ErrorKind};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use waymark_node_base::mutants;
 use waymark_proto::ids::ClusterId;
 
 use super::index::SavedShard;
@@ -90,9 +89,6 @@ impl Backup {
         let folders: BTreeSet<&str> = listed.difference(&before).map(|it| parent(it)).collect();
         for folder in folders {
             disk.sync_dir(folder).await.map_err(io_error(folder))?;
-        }
-        if mutants::planted!("backup-removes-first") {
-            remove_unlisted(disk, &listed).await?;
         }
         updated.save(disk).await?;
         remove_unlisted(disk, &listed).await?;
@@ -193,13 +189,11 @@ async fn append(
     let failed = io_error(&path);
     disk.create_dir(parent(&path)).await.map_err(&failed)?;
     let file = disk.open(&path, OpenMode::Write).await.map_err(&failed)?;
-    if !mutants::planted!("backup-copies-again") {
-        // An interrupted backup may have left frames here, of which a power cut may have torn any.
-        match prefix.extend(&file, key, to, &drop).await {
-            // A bucket reports a damaged object in this way.
-            Err(error) if error.kind() == ErrorKind::InvalidData => {}
-            verified => drop(verified.map_err(&failed)?),
-        }
+    // An interrupted backup may have left frames here, of which a power cut may have torn any.
+    match prefix.extend(&file, key, to, &drop).await {
+        // A bucket reports a damaged object in this way.
+        Err(error) if error.kind() == ErrorKind::InvalidData => {}
+        verified => drop(verified.map_err(&failed)?),
     }
     let mut from = prefix.bytes;
     while from < to {
@@ -211,9 +205,7 @@ async fn append(
         progress(bytes);
     }
     prefix.extend(&file, key, to, &drop).await.map_err(&failed)?;
-    if !mutants::planted!("backup-not-synced") {
-        file.sync().await.map_err(&failed)?;
-    }
+    file.sync().await.map_err(&failed)?;
     Ok(())
 }
 

@@ -146,8 +146,7 @@ impl ChunkCache {
     /// A read may need two chunks at once, such as records and the list of their aborted
     /// transactions. They would evict each other for ever, so none counts for more than half.
     fn room_of(&self, chunk: &Chunk) -> usize {
-        let parts = if mutants::planted!("large-chunk-takes-the-cache") { 1 } else { 2 };
-        (chunk.bytes as usize).clamp(self.capacity / MOST_ENTRIES, self.capacity / parts)
+        (chunk.bytes as usize).clamp(self.capacity / MOST_ENTRIES, self.capacity / 2)
     }
 
     /// Returns the partition, the offset and the room of each chunk that awaits its reader.
@@ -342,11 +341,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_chunk_that_exceeds_the_cache_leaves_room_for_another() {
-        mutants::holds_unless("large-chunk-takes-the-cache", || {
-            let mut cache = cache();
-            let large = Chunk { bytes: 9_000, next_offset: 10, ..Chunk::default() };
-            cache.reserve(key(0), &large, Need::Now, 1) && load(&mut cache, 10, Need::Now)
-        });
+        let mut cache = cache();
+        let large = Chunk { bytes: 9_000, next_offset: 10, ..Chunk::default() };
+        assert!(
+            cache.reserve(key(0), &large, Need::Now, 1) && load(&mut cache, 10, Need::Now),
+            "the large chunk leaves no room"
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -9,17 +9,18 @@ use super::*;
 
 #[test]
 fn a_bundle_stays_in_a_backup_until_its_rewritten_form_was_read() {
-    mutants::holds_unless("backup-replaces-unread", || {
-        simulated(async {
-            let (moments, bucket) = history().await;
-            let (_, new) = moments[1].source(0).manifest().bundles().unwrap()[0];
-            for (name, data) in objects(&bucket, &format!("{}/part-0", new.upload)) {
-                bucket.set(&name, Some(vec![0; data.len()].into()));
-            }
-            let outcome = back_up(&moments[1], bucket.clone(), false).await;
-            sweep(&bucket).await.unwrap();
-            checked(&bucket).await.is_ok() && matches!(outcome, Err(BackupError::LastCopy(_)))
-        })
+    simulated(async {
+        let (moments, bucket) = history().await;
+        let (_, new) = moments[1].source(0).manifest().bundles().unwrap()[0];
+        for (name, data) in objects(&bucket, &format!("{}/part-0", new.upload)) {
+            bucket.set(&name, Some(vec![0; data.len()].into()));
+        }
+        let outcome = back_up(&moments[1], bucket.clone(), false).await;
+        sweep(&bucket).await.unwrap();
+        assert!(
+            checked(&bucket).await.is_ok() && matches!(outcome, Err(BackupError::LastCopy(_))),
+            "the last intact copy is replaced"
+        );
     });
 }
 

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use waymark_macros::boxed;
-use waymark_node_base::mutants;
 
 use super::disk::delete_all;
 use super::folder::{BackupFolder, encode_lock};
@@ -134,10 +133,7 @@ impl BackupLock {
     ) -> Result<(), BackupError> {
         let store = &self.backup.store;
         previous.check_replaceable(store, &updated.given_up_since(previous)?).await?;
-        let check = match mutants::planted!("backup-replaces-unread") {
-            true => BundleCheck::Sizes,
-            false => BundleCheck::NewSince(previous),
-        };
+        let check = BundleCheck::NewSince(previous);
         let found = match updated.check_bundles(store, check, &drop).await {
             Err(BackupError::DamagedBundles(found)) => found,
             checked => return checked,
