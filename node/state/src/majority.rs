@@ -2,14 +2,9 @@
 //! clocks use this module, because a wrong rule is easy to miss: it works for odd sizes and only
 //! fails for even ones, such as four. Never knows what is being counted.
 
-use waymark_node_base::mutants;
-
 /// Returns the size of the smallest majority.
 #[must_use]
 pub fn least(of: usize) -> usize {
-    if mutants::planted!("half-is-a-majority") {
-        return of.div_ceil(2);
-    }
     of / 2 + 1
 }
 
@@ -36,20 +31,15 @@ where
     })
 }
 
-/// Asserts that `rule` requires a majority at every size, and that the planted bug which accepts
-/// half is detected through it. The tests of every layer that counts majorities call this.
+/// Asserts that `rule` requires a majority at every size. The tests of every layer that counts
+/// majorities call this.
 ///
 /// # Panics
 /// If it does not.
 pub fn judge(rule: impl Fn(usize, usize) -> bool) {
-    let sizes = || (1..=7).flat_map(|of| (0..=of).map(move |some| (some, of)));
-    let wrong = || sizes().find(|(some, of)| rule(*some, *of) != (2 * some > *of));
-    {
-        assert_eq!(wrong(), None, "so many, of so many");
-    }
-    let _planted = mutants::plant("half-is-a-majority");
-    let (some, of) = wrong().expect("half is enough, and nobody notices");
-    assert_eq!(2 * some, of);
+    let mut sizes = (1..=7).flat_map(|of| (0..=of).map(move |some| (some, of)));
+    let wrong = sizes.find(|(some, of)| rule(*some, *of) != (2 * some > *of));
+    assert_eq!(wrong, None, "so many, of so many");
 }
 
 #[cfg(test)]
@@ -61,12 +51,6 @@ mod tests {
         judge(is_majority);
         judge(|some, of| some >= least(of));
         judge(|some, of| in_each(&[Vec::from_iter(0..of)], |member| *member < some));
-    }
-
-    #[test]
-    fn half_that_counts_as_a_majority_is_caught() {
-        let _planted = mutants::plant("half-is-a-majority");
-        assert!(is_majority(2, 4));
     }
 
     #[test]

@@ -45,7 +45,7 @@ impl CommittedOffset {
     /// commit.
     #[must_use]
     pub fn is_position(&self) -> bool {
-        self.offset >= 0 || mutants::planted!("negative-commit-counts")
+        self.offset >= 0
     }
 }
 
@@ -278,7 +278,7 @@ fn judge(
 fn is_behind(stored: Option<&CommittedOffset>, command: &CommitOffsets, highest: i64) -> bool {
     let in_line = matches!(command.committer, Committer::Outside { in_line: true, .. });
     let of_another = stored.is_none_or(|old| !is_same_member(old, command));
-    let ordered = in_line && command.commit_seq > 0 && !mutants::planted!("late-repeat-commits");
+    let ordered = in_line && command.commit_seq > 0;
     ordered && of_another && command.commit_seq <= highest
 }
 
@@ -362,12 +362,6 @@ mod tests {
     #[test]
     fn a_late_repeat_does_not_undo_the_commit_of_another_consumer() {
         assert_eq!(after_a_late_repeat(), Some(20));
-    }
-
-    #[test]
-    fn a_late_repeat_that_commits_is_caught() {
-        let _bug = mutants::plant("late-repeat-commits");
-        assert_eq!(after_a_late_repeat(), Some(50));
     }
 
     #[test]

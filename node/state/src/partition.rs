@@ -244,8 +244,7 @@ impl Partition {
         rule: SequenceRule,
     ) -> Result<Option<Receipt>, Refusal> {
         let known = self.producers.get(&batch.producer_id).filter(|known| rule.knows(known));
-        let is_old = batch.producer_id < self.first_new_producer
-            || mutants::planted!("new-producer-starts-anywhere");
+        let is_old = batch.producer_id < self.first_new_producer;
         if known.is_none() && is_old && rule == SequenceRule::ResumeOrStart {
             return Ok(None);
         }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 
 use super::command::{LogStartRise, PartitionSettings, ProduceItem};
@@ -68,7 +67,7 @@ impl Partitions {
         if self.by_id.contains_key(&at) {
             return Ok(self.take_settings(at, &new.settings));
         }
-        if self.moves.phase(at).is_some() && !mutants::planted!("moved-partition-reopens") {
+        if self.moves.phase(at).is_some() {
             return Err(Refusal::Moving(at));
         }
         self.insert(at, new.clone());
@@ -169,9 +168,7 @@ impl Partitions {
     ) -> Result<(), Refusal> {
         let partition =
             self.by_id.get_mut(&entry.at).ok_or_else(|| self.moves.missing(entry.at))?;
-        if !mutants::planted!("leaving-partition-compacts") {
-            self.moves.check_staying(entry.at)?;
-        }
+        self.moves.check_staying(entry.at)?;
         effects.extend(partition.compact(step, entry)?);
         self.dirty.insert(entry.at);
         Ok(())

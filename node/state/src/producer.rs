@@ -81,9 +81,7 @@ pub enum SequenceRule {
 impl SequenceRule {
     /// Returns whether a batch under this rule is checked against this state.
     pub(super) fn knows(self, producer: &Producer) -> bool {
-        !producer.expired
-            || (self != Self::Strict
-                && !waymark_node_base::mutants::planted!("expired-is-forgotten"))
+        !producer.expired || self != Self::Strict
     }
 }
 
@@ -111,11 +109,7 @@ pub fn check(known: Option<&Producer>, batch: BatchSequence) -> Result<SequenceV
     match known {
         Some(producer) if batch.epoch < producer.epoch => Err(Refusal::ProducerFenced),
         Some(producer) if batch.epoch == producer.epoch => producer.check_in_epoch(batch),
-        _ if batch.first == 0
-            || waymark_node_base::mutants::planted!("epoch-from-zero-skipped") =>
-        {
-            Ok(SequenceVerdict::Append)
-        }
+        _ if batch.first == 0 => Ok(SequenceVerdict::Append),
         _ => Err(Refusal::UnknownProducer),
     }
 }

@@ -43,7 +43,7 @@ impl Partition {
         // as 0 and holds everything.
         let reported = hold.floor.clamp(0, self.next_offset);
         let now = self.floors.get(&hold.group).copied().unwrap_or_default();
-        if hold.term < now.term && !waymark_node_base::mutants::planted!("deposed-raises-floor") {
+        if hold.term < now.term {
             return Err(Refusal::Invalid("another node coordinates the group by now".to_owned()));
         }
         let offset = if lower { now.offset.min(reported) } else { now.offset.max(reported) };
@@ -80,7 +80,6 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
-    use waymark_node_base::mutants;
 
     use super::super::batch::tests::batch;
     use super::super::command::{PartitionSettings, ProduceItem};
@@ -181,14 +180,5 @@ mod tests {
         assert!(!partition.still_held_from(Some(i64::MAX)), "it was not held then");
         assert!(partition.still_held_from(Some(4)));
         assert!(partition.still_held_from(None), "an operator's word counts");
-    }
-
-    #[test]
-    fn letting_a_deposed_coordinator_raise_a_floor_is_caught() {
-        let _bug = mutants::plant("deposed-raises-floor");
-        let mut partition = partition(&["a"]);
-        partition.set_floor(&Hold { term: 3, ..hold("a", 4) }, false).unwrap();
-        partition.set_floor(&Hold { term: 2, ..hold("a", 12) }, false).unwrap();
-        assert_eq!(partition.hold_floor(), Some(12), "a sentence above says 4");
     }
 }

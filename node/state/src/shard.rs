@@ -5,7 +5,6 @@ mod queries;
 mod recovery;
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, ReplicaId, ShardId, TopicId, TopicPartition};
 
 use super::catalog::Catalog;
@@ -134,12 +133,7 @@ impl ShardState {
                     Ok(applied)
                 }
             },
-            Err(error)
-                if error.is_of_a_later_program()
-                    && !mutants::planted!("unknown-counts-as-applied") =>
-            {
-                later(error)
-            }
+            Err(error) if error.is_of_a_later_program() => later(error),
             Err(error) => {
                 let reply = Reply::Refused(Refusal::Invalid(error.to_string()));
                 Ok(AppliedOutcome { reply, effects: self.count_leader(at) })
@@ -167,11 +161,7 @@ impl ShardState {
         match command {
             Command::Produce(produce) => self.produce(at, &produce, effects),
             // The topic was deleted while the command was in flight.
-            Command::OpenPartitions { topic, .. }
-                if self.deleted.contains(topic) && !mutants::planted!("late-open-reopens") =>
-            {
-                Reply::Done
-            }
+            Command::OpenPartitions { topic, .. } if self.deleted.contains(topic) => Reply::Done,
             Command::OpenPartitions { topic, settings, partitions, inheritance } => {
                 let new = Partition::new(settings, self.leaders.seen);
                 let new = new.inheriting(inheritance.unwrap_or_default());
@@ -290,9 +280,7 @@ impl ShardState {
         effects: &mut Vec<Effect>,
     ) -> Reply {
         // Drop topics whose deletion raced with the proposal: nothing would remove them later.
-        if !mutants::planted!("deleted-topic-comes-back") {
-            entry.change.forget_topics(|topic| self.deleted.contains(topic));
-        }
+        entry.change.forget_topics(|topic| self.deleted.contains(topic));
         let group = entry.group.clone();
         match self.groups.change(at.leader_id(), entry) {
             Ok(changed) => {

@@ -5,7 +5,6 @@
 //! batch with its offset before it is appended on that condition. The partition's end alone then
 //! tells whether the batch is stored, also after its records are gone.
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, TopicId};
 
 use super::{AccessRow, AccessState, AuditRecord};
@@ -110,7 +109,7 @@ impl AuditRecord {
     /// Returns the longest text that is known of the change, in parts that each fit a record.
     #[must_use]
     pub fn parts(&self) -> Vec<&str> {
-        let is_cut = self.whole_change.is_empty() || mutants::planted!("audit-copies-cut-text");
+        let is_cut = self.whole_change.is_empty();
         let mut rest = if is_cut { &self.change } else { &self.whole_change }.as_str();
         let mut parts = Vec::new();
         while rest.len() > PART_BYTES {

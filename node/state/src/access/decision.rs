@@ -39,14 +39,8 @@ impl AccessState {
                 self.acls.find(holder, Resource::CLUSTER, &mut found);
             }
         }
-        if resource == Resource::topic(AUDIT_TOPIC)
-            && self.has_audit_topic()
-            && !mutants::planted!("wildcard-opens-audit")
-        {
+        if resource == Resource::topic(AUDIT_TOPIC) && self.has_audit_topic() {
             found.retain(|acl| acl.denies || (!acl.is_prefixed && acl.name == AUDIT_TOPIC));
-        }
-        if mutants::planted!("role-denial-ignored") {
-            found.retain(|acl| !acl.denies || acl.principal == who.own);
         }
         let denial_wins = !mutants::planted!("deny-loses");
         let covering = found.into_iter().filter(|acl| acl.covers(operation));

@@ -4,8 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use waymark_node_base::mutants;
-
 use super::acl::{Acl, EVERY_NAME, Operation, Resource, ResourceType};
 use super::{AUDIT_TOPIC, AccessRow, AccessState, MAX_ACLS, Principals};
 use crate::reply::Refusal;
@@ -31,11 +29,9 @@ impl Acl {
     /// Returns whether every resource that the ACL covers has a name with this prefix.
     #[must_use]
     pub fn lies_within(&self, prefix: &str) -> bool {
-        let is_wider = self.is_prefixed && prefix.starts_with(&self.name);
-        (self.kind != ResourceType::Cluster || mutants::planted!("owner-appoints-owners"))
+        self.kind != ResourceType::Cluster
             && ![EVERY_NAME, AUDIT_TOPIC].contains(&self.name.as_str())
-            && (self.name.starts_with(prefix)
-                || (is_wider && mutants::planted!("owner-widens-prefix")))
+            && self.name.starts_with(prefix)
     }
 }
 
@@ -59,8 +55,7 @@ impl Ownership {
         let overlaps = |denied: &String| {
             acl.name.starts_with(denied) || acl.covers_name(denied) && acl.is_prefixed
         };
-        let is_denied =
-            self.denied.iter().any(overlaps) && !mutants::planted!("owner-covers-denied-prefix");
+        let is_denied = self.denied.iter().any(overlaps);
         self.prefixes().find(|prefix| acl.lies_within(prefix)).filter(|_| !is_denied)
     }
 }
@@ -70,9 +65,7 @@ impl AccessState {
     #[must_use]
     pub fn ownership(&self, who: Principals<'_>) -> Ownership {
         let mut ownership = Ownership::default();
-        if self.deciding(who, Operation::Alter, Resource::CLUSTER).is_some_and(|acl| acl.denies)
-            && !mutants::planted!("shut-out-owner-owns")
-        {
+        if self.deciding(who, Operation::Alter, Resource::CLUSTER).is_some_and(|acl| acl.denies) {
             return ownership;
         }
         let own = self.holders(who).flat_map(|holder| self.acls.of(holder, ResourceType::Cluster));
@@ -102,16 +95,13 @@ impl AccessState {
             )));
         }
         let kept = remove.iter().find(|acl| self.is_administrators_denial(acl));
-        if let Some(acl) = kept.filter(|_| !mutants::planted!("owner-removes-denial")) {
+        if let Some(acl) = kept {
             return Err(Refusal::Invalid(format!(
                 "only an administrator removes this denial: {acl}"
             )));
         }
         self.check_room_of_owner(prefixes, &add)?;
-        let is_own = |acl: &&Acl| {
-            acl.denies
-                && (!self.is_administrators_denial(acl) || mutants::planted!("owner-adopts-denial"))
-        };
+        let is_own = |acl: &&Acl| acl.denies && !self.is_administrators_denial(acl);
         let own: Vec<Acl> = add.iter().filter(is_own).cloned().collect();
         let removed = self.owners_denials_among(&remove);
         let differs = self.alter_acls(add, remove)?;

@@ -1,8 +1,6 @@
 //! Passwords that stay valid for a time after their successor was set. SCRAM sends the salt and the
 //! iterations before it knows which password a client has, so a user's passwords share them.
 
-use waymark_node_base::mutants;
-
 use super::{AccessRow, AccessState, Credentials};
 use crate::reply::Refusal;
 
@@ -58,7 +56,7 @@ impl AccessState {
             }
             OldPasswordChange::End { name, ended } => {
                 let mut kept = self.old_passwords_of(&name).to_vec();
-                kept.retain(|old| !ended.contains(old) && !mutants::planted!("late-end-ends-all"));
+                kept.retain(|old| !ended.contains(old));
                 Ok(self.set_old_passwords(name, kept))
             }
         }
@@ -67,7 +65,7 @@ impl AccessState {
     /// Ends a user's old passwords, as every other change of that user does. Returns whether there
     /// were any.
     pub(super) fn end_old_passwords(&mut self, user: String) -> bool {
-        !mutants::planted!("plain-change-keeps-old") && self.set_old_passwords(user, Vec::new())
+        self.set_old_passwords(user, Vec::new())
     }
 
     fn keep_password(
@@ -81,14 +79,14 @@ impl AccessState {
         if *present == set || set.is_empty() {
             return Ok(false);
         }
-        if *present != replaced.keys && !mutants::planted!("late-rotation-applies") {
+        if *present != replaced.keys {
             return Err(Refusal::UserCondition { exists: true });
         }
         replaced.keys.retain(|mechanism, old| {
             set.get(mechanism).is_some_and(|new| new.stored_key != old.stored_key)
         });
         let mut kept = self.old_passwords_of(&name).to_vec();
-        kept.retain(|old| old.until_ms > now_ms && !mutants::planted!("rotation-ends-older"));
+        kept.retain(|old| old.until_ms > now_ms);
         kept.extend(Some(replaced).filter(|old| !old.keys.is_empty()));
         if kept.len() > MAX_OLD_PASSWORDS {
             return Err(Refusal::Invalid(format!(

@@ -1,6 +1,5 @@
 //! The list of certificates that every node refuses.
 
-use waymark_node_base::mutants;
 use waymark_proto::tls::CertificateId;
 
 use super::{AccessRow, AccessState};
@@ -42,9 +41,7 @@ impl AccessState {
                 id
             }
             CertificateChange::Unrevoke(id, revoked_ms) => {
-                let is_meant = |stored: &CertificateRevocation| {
-                    stored.revoked_ms == revoked_ms || mutants::planted!("late-unrevoke-applies")
-                };
+                let is_meant = |stored: &CertificateRevocation| stored.revoked_ms == revoked_ms;
                 if !self.revoked.get(&id).is_some_and(is_meant) {
                     return Ok(false);
                 }
@@ -57,7 +54,7 @@ impl AccessState {
     }
 
     fn make_room_for_revocation(&mut self, now_ms: i64) -> Result<(), Refusal> {
-        if self.revoked.len() < MAX_REVOKED || mutants::planted!("revocations-unbounded") {
+        if self.revoked.len() < MAX_REVOKED {
             return Ok(());
         }
         let (dirty, long_ago) = (&mut self.dirty, now_ms.saturating_sub(DROPPED_AFTER_MS));

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use waymark_node_base::mutants;
-
 use super::{AccessRow, AccessState, MAX_ENTITIES};
 use crate::reply::Refusal;
 
@@ -60,7 +58,7 @@ impl AccessState {
         let mut changed = Vec::new();
         for user in remove {
             let Some(roles) = self.roles.0.get_mut(&user) else { continue };
-            if !mutants::planted!("taken-role-stays") && roles.remove(role) {
+            if roles.remove(role) {
                 if roles.is_empty() {
                     self.roles.0.remove(&user);
                 }

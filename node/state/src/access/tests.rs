@@ -136,16 +136,12 @@ fn role(add: &[&str], remove: &[&str]) -> AccessChange {
 
 #[test]
 fn a_role_gives_its_rights_until_it_is_taken_away() {
-    let may_write_afterwards = || {
-        let mut state = with_acls(&[Acl { principal: "Role:r".into(), ..writing("a", false) }]);
-        [role(&["User:a"], &[]), role(&[], &["User:a"])].map(|change| {
-            state.apply(change).unwrap();
-            state.allows(Principals::of("User:a"), Operation::Write, Resource::topic("a"))
-        })
-    };
-    assert_eq!(may_write_afterwards(), [true, false]);
-    let _bug = mutants::plant("taken-role-stays");
-    assert_eq!(may_write_afterwards(), [true, true]);
+    let mut state = with_acls(&[Acl { principal: "Role:r".into(), ..writing("a", false) }]);
+    let may_write_afterwards = [role(&["User:a"], &[]), role(&[], &["User:a"])].map(|change| {
+        state.apply(change).unwrap();
+        state.allows(Principals::of("User:a"), Operation::Write, Resource::topic("a"))
+    });
+    assert_eq!(may_write_afterwards, [true, false]);
 }
 
 #[test]
@@ -154,8 +150,6 @@ fn the_denial_of_a_tokens_role_wins_over_the_users_own_right() {
         with_acls(&[writing("*", false), Acl { principal: "Role:r".into(), ..writing("a", true) }]);
     let who = Principals { own: "User:a", token_roles: &["Role:r".to_owned()] };
     assert!(!state.allows(who, Operation::Write, Resource::topic("a")));
-    let _bug = mutants::plant("role-denial-ignored");
-    assert!(state.allows(who, Operation::Write, Resource::topic("a")));
 }
 
 #[test]
@@ -172,9 +166,7 @@ fn only_an_acl_with_its_whole_name_opens_the_audit_topic_and_any_denial_closes_i
     let (id, batch) = (waymark_proto::ids::TopicId([1; 16]), HistoryBatch::default());
     let own = Some(AuditTopic { id, last_to_copy: None, batch });
     assert_eq!(allowed(None), [true, true, true, true, false], "an ordinary topic has the name");
-    mutants::holds_unless("wildcard-opens-audit", || {
-        allowed(own) == [false, false, false, true, false]
-    });
+    assert_eq!(allowed(own), [false, false, false, true, false]);
 }
 
 #[test]

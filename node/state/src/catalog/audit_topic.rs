@@ -1,7 +1,6 @@
 //! Enables and disables the audit topic, and refuses the changes that would let its records go
 //! unnoticed.
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::TopicId;
 
 use super::Catalog;
@@ -39,18 +38,14 @@ impl Catalog {
                 AuditTopic { last_to_copy: None, ..topic }
             }
             (AuditTopicChange::Disable, Some(topic)) if topic.is_enabled() => {
-                let is_hidden = mutants::planted!("audit-disabled-unrecorded");
-                let last_to_copy =
-                    if is_hidden { Some(self.access.version()) } else { this_change };
-                AuditTopic { last_to_copy, ..topic }
+                AuditTopic { last_to_copy: this_change, ..topic }
             }
             (AuditTopicChange::AnnounceDeletion, Some(topic)) => {
                 AuditTopic { last_to_copy: topic.last_to_copy.and(this_change), ..topic }
             }
             (AuditTopicChange::FixBatch { topic: id, after, batch }, Some(topic)) => {
-                let follows = topic.batch == after || mutants::planted!("audit-batch-fixed-late");
                 // This is no change of metadata: it wakes no watcher, and fills no history.
-                if topic.id == id && follows {
+                if topic.id == id && topic.batch == after {
                     self.access.set_audit_topic(Some(AuditTopic { batch, ..topic }));
                 }
                 return Ok(Reply::Done);
@@ -95,7 +90,6 @@ impl Catalog {
     pub fn check_audit_topic(&self, command: &CatalogCommand) -> Result<(), Refusal> {
         let Some(audit) = self.access.audit_topic else { return Ok(()) };
         match command {
-            _ if mutants::planted!("audit-topic-is-ordinary") => Ok(()),
             CatalogCommand::DeleteTopic { topic, .. } if *topic == audit.id => {
                 let why = "and it is enabled: first run `waymark audit disable`";
                 if audit.is_enabled() { refuse(why) } else { Ok(()) }

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use super::Catalog;
@@ -242,7 +241,6 @@ impl Catalog {
         let holders = self.voters_of(shard);
         let sound = |id: &&NodeId| **id != node && run(**id) && self.swap(shard, **id).is_none();
         majority::is_majority(holders.iter().filter(sound).count(), holders.len())
-            || mutants::planted!("replaces-the-majority")
     }
 
     /// The swap of a node's replica of a shard.

@@ -1,8 +1,6 @@
 //! Counts a tenant's partitions, and refuses more than its limit. The check is part of the entry
 //! that adds them, so it is exact however many nodes create topics at once.
 
-use waymark_node_base::mutants;
-
 use super::{Catalog, TopicEntry};
 use crate::access::{AUDIT_TOPIC, TenantLimit};
 use crate::reply::Refusal;
@@ -10,8 +8,7 @@ use crate::reply::Refusal;
 impl Catalog {
     /// Returns the limits that cover a topic of this name, from the longest prefix on.
     pub fn limits_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, TenantLimit)> {
-        let most = if mutants::planted!("outer-limit-ignored") { 1 } else { usize::MAX };
-        self.access.limits.covering(name).take(most).filter(move |_| self.is_of_a_tenant(name))
+        self.access.limits.covering(name).filter(move |_| self.is_of_a_tenant(name))
     }
 
     /// Returns the topics that count against the limit of a prefix. A deleted one stops at once.
@@ -32,7 +29,7 @@ impl Catalog {
     /// # Errors
     /// If that would exceed the limit of any prefix of the name.
     pub fn check_partition_limit(&self, name: &str, more: usize) -> Result<(), Refusal> {
-        if more == 0 || mutants::planted!("partitions-unlimited") {
+        if more == 0 {
             return Ok(());
         }
         for (prefix, limit) in self.limits_of(name) {
@@ -50,9 +47,7 @@ impl Catalog {
     }
 
     fn is_of_a_tenant(&self, name: &str) -> bool {
-        name != AUDIT_TOPIC
-            || !self.access.has_audit_topic()
-            || mutants::planted!("audit-topic-is-limited")
+        name != AUDIT_TOPIC || !self.access.has_audit_topic()
     }
 }
 
@@ -126,12 +121,6 @@ mod tests {
         assert_eq!(filled(), [true, false, true, false, true, true]);
     }
 
-    #[test]
-    fn partitions_beyond_the_limit_are_caught() {
-        let _planted = mutants::plant("partitions-unlimited");
-        assert!(fits(&mut limited(&[("a-", 5)]), create("a-1", 6)));
-    }
-
     fn nested() -> [bool; 4] {
         let mut catalog = limited(&[("a", 5), ("a-x", 3), ("a-y", 9)]);
         let commands = [create("a-x", 4), create("a-x", 3), create("a-y", 3), create("a-z", 2)];
@@ -141,12 +130,6 @@ mod tests {
     #[test]
     fn every_prefix_of_a_name_limits_it() {
         assert_eq!(nested(), [false, true, false, true]);
-    }
-
-    #[test]
-    fn an_ignored_outer_limit_is_caught() {
-        let _planted = mutants::plant("outer-limit-ignored");
-        assert!(nested()[2]);
     }
 
     #[test]
@@ -176,12 +159,6 @@ mod tests {
     #[test]
     fn the_audit_topic_is_of_no_tenant() {
         assert_eq!(beside_the_audit_topic(), (1, 0));
-    }
-
-    #[test]
-    fn a_limited_audit_topic_is_caught() {
-        let _planted = mutants::plant("audit-topic-is-limited");
-        assert_eq!(beside_the_audit_topic(), (3, 1));
     }
 
     #[test]

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use waymark_node_base::mutants;
 use waymark_proto::mirror::{COPIED_KEYS, READ_ONLY_KEY};
 
 use super::Catalog;
@@ -84,7 +83,7 @@ impl Catalog {
     pub(super) fn import_contents(&mut self, import: CatalogImport) -> Result<(), Refusal> {
         let CatalogImport { revision, import_id, part, is_last, changes } = import;
         let pairing = &mut self.pairing;
-        let is_stale = revision != pairing.revision && !mutants::planted!("stale-snapshot-wins");
+        let is_stale = revision != pairing.revision;
         if is_stale || (part > 0 && pairing.staging != (import_id, part)) {
             return Err(Refusal::VersionMismatch { actual: pairing.revision });
         }
@@ -98,7 +97,7 @@ impl Catalog {
         pairing.dirty.insert(PairingKey::Root);
         pairing.dirty.extend(changes.iter().map(|(key, _)| PairingKey::Staged(key.clone())));
         pairing.staged.extend(changes);
-        if is_last || mutants::planted!("half-snapshot-applied") {
+        if is_last {
             let changes = self.pairing.take_staged();
             self.apply_changes(changes)?;
             self.pairing.revision += 1;

@@ -1,7 +1,6 @@
 //! Changes a cluster's role in its pair, and refuses what that role does not take (S38). A role
 //! reaches the partitions by the steps of their topics.
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::TopicId;
 use waymark_proto::mirror::ID_RANGE;
 
@@ -85,7 +84,6 @@ impl Catalog {
             (Some(Standby), PairChange::TakeOver) => self.promote_all(None, time_ms)?,
             (Some(Main), PairChange::Fence) => self.take_role(Fenced, term, time_ms),
             (Some(Fenced), PairChange::Fence) => {}
-            (Some(Standby), PairChange::RaiseTerm) if mutants::planted!("cancel-keeps-term") => {}
             (Some(Standby), PairChange::RaiseTerm) => self.take_role(Standby, next_term, time_ms),
             (Some(Fenced), PairChange::LiftFence) => self.take_role(Main, next_term, time_ms),
             (Some(_), PairChange::Unpair) => self.unpair()?,

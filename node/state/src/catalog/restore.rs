@@ -9,7 +9,6 @@ mod gaps;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::{ClusterId, ReplicaId, ShardId, TopicId, TopicPartition};
 
 use super::producer_ids::{PRODUCER_COUNTER_BITS, PRODUCER_SALT_BITS};
@@ -191,12 +190,9 @@ impl Catalog {
     /// out, even since the backup. They must rise, because partitions tell old producers by them.
     fn rename(&mut self, cluster: ClusterId) {
         let old = self.bootstrap.map_or(0, |bootstrap| bootstrap.producer_salt);
-        let mut producer_salt = old;
-        if !mutants::planted!("restore-reuses-producer-ids") {
-            producer_salt = (old + 1 + i64::from(cluster.0[0])).min((1 << PRODUCER_SALT_BITS) - 1);
-            if producer_salt == old {
-                self.next_producer = self.next_producer.midpoint(1 << PRODUCER_COUNTER_BITS);
-            }
+        let producer_salt = (old + 1 + i64::from(cluster.0[0])).min((1 << PRODUCER_SALT_BITS) - 1);
+        if producer_salt == old {
+            self.next_producer = self.next_producer.midpoint(1 << PRODUCER_COUNTER_BITS);
         }
         self.bootstrap = Some(Bootstrap { cluster, producer_salt });
         self.bucket_claim = BucketClaim::default();
@@ -274,7 +270,7 @@ impl ShardState {
                 let (from, to) = (committed.offset, ends.get(&at).copied().unwrap_or(0));
                 match catalog.topic_with(at).map(|topic| topic.name.clone()) {
                     None => items.push((at, None)),
-                    Some(topic) if from > to && !mutants::planted!("restore-keeps-high-offset") => {
+                    Some(topic) if from > to => {
                         let (group, partition) = (name.to_owned(), at.partition.0);
                         lowered.push(LoweredOffset { group, topic, partition, from, to });
                         items.push((at, Some(to)));

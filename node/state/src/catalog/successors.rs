@@ -18,11 +18,7 @@ impl Catalog {
     /// Returns the leader epoch at which the partitions of a topic of this name begin.
     #[must_use]
     pub fn first_epoch(&self, name: &str) -> i32 {
-        let known = self
-            .successors
-            .get(name)
-            .filter(|_| !waymark_node_base::mutants::planted!("successor-begins-at-zero"));
-        known.map_or(0, |successor| successor.first_epoch)
+        self.successors.get(name).map_or(0, |successor| successor.first_epoch)
     }
 
     pub(super) fn note_successor(&mut self, name: String, first_epoch: i32) {

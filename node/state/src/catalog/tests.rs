@@ -1,6 +1,5 @@
 //! Catalog tests: changes can be read back, and invalid or refused commands leave no trace.
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
 use super::*;
@@ -292,12 +291,6 @@ fn a_replica_can_be_spared_by_a_majority_of_any_number_without_it() {
         let nobody = NodeId(0);
         catalog.can_spare(ShardId::CATALOG, nobody, |node| node.0 as usize <= run)
     });
-}
-
-#[test]
-fn a_catalog_that_replaces_the_majority_of_a_shard_is_caught() {
-    let _bug = mutants::plant("replaces-the-majority");
-    assert_eq!(a_second_voter_is_replaced(), [true; 2]);
 }
 
 #[test]

@@ -28,7 +28,6 @@ use std::fmt;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
-use waymark_node_base::mutants;
 use waymark_proto::ids::{InvalidId, ShardId};
 use waymark_proto::stored::stored_command::Kind;
 use waymark_proto::stored::{AuditedEntry, StoredCommand};
@@ -103,9 +102,7 @@ impl Command {
     /// When the command belongs to a feature that is not active.
     pub fn encode(&self, active: Features) -> Result<Bytes, InactiveFeature> {
         match self.feature() {
-            Some(feature) if !active.contains(feature) && !mutants::planted!("writes-inactive") => {
-                Err(InactiveFeature(feature))
-            }
+            Some(feature) if !active.contains(feature) => Err(InactiveFeature(feature)),
             _ => Ok(self.to_bytes()),
         }
     }

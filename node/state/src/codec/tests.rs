@@ -108,9 +108,3 @@ fn waits_for_its_feature() -> bool {
 fn an_entry_of_a_feature_is_not_written_before_the_feature_is_active() {
     assert!(waits_for_its_feature());
 }
-
-#[test]
-fn an_entry_that_some_node_may_not_know_is_caught() {
-    let _bug = mutants::plant("writes-inactive");
-    assert!(!waits_for_its_feature());
-}

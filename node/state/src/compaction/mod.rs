@@ -6,7 +6,6 @@ mod command;
 #[cfg(test)]
 mod tests;
 
-use waymark_node_base::mutants;
 use waymark_proto::batch::header::ReceivedBatch;
 use waymark_proto::ids::TopicPartition;
 
@@ -91,10 +90,8 @@ impl Compaction {
 
     /// Outdates every plan made so far.
     pub(super) fn revise(&mut self) {
-        if !mutants::planted!("stale-plan-swaps") {
-            self.revision = self.revision.wrapping_add(1);
-            self.rewrite = None;
-        }
+        self.revision = self.revision.wrapping_add(1);
+        self.rewrite = None;
     }
 
     pub(super) fn check_revision(&self, seen: u64) -> Result<(), Refusal> {
@@ -123,9 +120,7 @@ impl Compaction {
         self.clean_to = self.clean_to.max(pass.next);
         self.last_pass_ms = Some(pass.time_ms);
         // An unreadable batch may hold the key of any tombstone above it.
-        let unreadable =
-            pass.first_unreadable.filter(|_| !mutants::planted!("tombstone-above-unreadable"));
-        let offset = unreadable.map_or(pass.next, |first| first.min(pass.next));
+        let offset = pass.first_unreadable.map_or(pass.next, |first| first.min(pass.next));
         if self.marks.last().is_none_or(|last| last.offset < offset) {
             self.marks.push(CleanMark { offset, time_ms: pass.time_ms });
         }

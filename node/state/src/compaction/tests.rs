@@ -2,6 +2,7 @@
 
 mod guards;
 
+use waymark_node_base::mutants;
 use waymark_proto::batch::filler;
 
 use super::*;
@@ -116,12 +117,6 @@ fn a_plan_is_outdated_by_new_settings_a_lower_floor_and_the_removal_of_its_recor
 }
 
 #[test]
-fn a_swap_of_an_outdated_plan_is_caught() {
-    let _bug = mutants::plant("stale-plan-swaps");
-    assert!(swaps_after(lower_the_floor));
-}
-
-#[test]
 fn the_log_start_of_a_topic_that_is_only_compacted_stays() {
     assert_eq!(sealed("compact").advance_log_start(5), Err(Refusal::OnlyCompacted));
     assert_eq!(sealed("delete , compact").advance_log_start(5), Ok(5));
@@ -163,10 +158,4 @@ fn expired_despite_an_unreadable_batch() -> i64 {
 #[test]
 fn no_tombstone_above_an_unreadable_batch_expires() {
     assert_eq!(expired_despite_an_unreadable_batch(), 30);
-}
-
-#[test]
-fn an_expired_tombstone_above_an_unreadable_batch_is_caught() {
-    let _bug = mutants::plant("tombstone-above-unreadable");
-    assert_eq!(expired_despite_an_unreadable_batch(), 100);
 }

@@ -302,8 +302,7 @@ impl Group {
     /// # Errors
     /// [`Refusal::MovedSince`], with the generation of the reset, if they have.
     pub fn check_unmoved(&self, seen: Option<i32>) -> Result<(), Refusal> {
-        let late = seen.is_some_and(|seen| seen < self.moved);
-        match late && !waymark_node_base::mutants::planted!("late-reset-moves") {
+        match seen.is_some_and(|seen| seen < self.moved) {
             true => Err(Refusal::MovedSince { generation: self.moved }),
             false => Ok(()),
         }

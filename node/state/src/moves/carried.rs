@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_proto::ids::{ShardId, TopicPartition};
 
 use crate::partition::Partition;
@@ -54,20 +53,11 @@ impl ShardState {
     /// Takes an open partition out of the shard, at the entry with this index.
     pub(super) fn take_out(&mut self, at: TopicPartition, index: u64) -> Option<CarriedPartition> {
         let mut partition = self.partitions.remove(at)?;
-        let rise = if mutants::planted!("move-keeps-epoch") { 0 } else { EPOCH_RISE };
-        partition.epoch_base = shifted(partition.epoch_base, -self.leaders.seen - rise);
-        if let Some(remote) = &mut partition.remote
-            && !mutants::planted!("bundle-generation-returns")
-        {
+        partition.epoch_base = shifted(partition.epoch_base, -self.leaders.seen - EPOCH_RISE);
+        if let Some(remote) = &mut partition.remote {
             remote.generation_base = remote.generation_base.saturating_add(index);
         }
-        if mutants::planted!("move-forgets-producers") {
-            partition.producers.clear();
-        }
-        let mut shares = self.shares.take_all_of(at);
-        if mutants::planted!("move-forgets-queues") {
-            shares.clear();
-        }
+        let shares = self.shares.take_all_of(at);
         Some(CarriedPartition { at, partition, shares })
     }
 

@@ -20,7 +20,6 @@ mod tests;
 pub use command::{CarriedRow, PartitionMoveEntry, PartitionMoveStep, SegmentPart};
 pub(crate) use record::MoveRecords;
 pub use record::{HiddenLog, MovePhase, MoveRecord};
-use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 
 use crate::catalog::Catalog;
@@ -86,6 +85,6 @@ impl ShardState {
         let gone = self.move_records().map(|(at, _)| at).filter(|at| {
             catalog.shard_of(*at) == Some(self.shard) && !self.partitions.by_id.contains_key(at)
         });
-        elsewhere.chain(gone).filter(|_| !mutants::planted!("misplaced-partition-unseen"))
+        elsewhere.chain(gone)
     }
 }

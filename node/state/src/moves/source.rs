@@ -1,7 +1,6 @@
 //! The steps in the shard that a partition leaves. Its log decides the move: of `Stay` and
 //! `Freeze`, the first one wins.
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 
 use super::carried::CarriedPartition;
@@ -56,9 +55,6 @@ impl ShardState {
         id: u64,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
-        if mutants::planted!("stay-thaws") && self.reopen(at, id, effects).is_ok() {
-            return Ok(());
-        }
         if !self.partitions.by_id.contains_key(&at) {
             return Err(self.partitions.moves.missing(at));
         }
@@ -83,9 +79,7 @@ impl ShardState {
             _ => return Err(Refusal::Outdated),
         }
         let transactions = self.partition(at).and_then(|view| view.transactions);
-        if transactions.is_some_and(|all| all.open().next().is_some())
-            && !mutants::planted!("open-transaction-moves")
-        {
+        if transactions.is_some_and(|all| all.open().next().is_some()) {
             return Err(Refusal::Invalid("a transaction is open in the partition".to_owned()));
         }
         let carried = self.take_out(at, index).ok_or(Refusal::NoPartition(at))?;

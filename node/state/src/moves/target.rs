@@ -2,7 +2,6 @@
 //! batch, and no client sees it before it is installed.
 
 use bytes::Bytes;
-use waymark_node_base::mutants;
 use waymark_proto::batch::header::ReceivedBatch;
 use waymark_proto::ids::TopicPartition;
 
@@ -81,7 +80,7 @@ impl ShardState {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let at = entry.at;
-        if self.deleted.contains(at.topic) && !mutants::planted!("deleted-topic-arrives") {
+        if self.deleted.contains(at.topic) {
             return Err(Refusal::NoTopic(at.topic));
         }
         if self.partitions.moves.knows(at, id) {
@@ -89,8 +88,7 @@ impl ShardState {
         }
         self.drop_copy(id, entry, effects)?;
         // Frames hold the indexes of their entries, so a partition that returns has other bytes.
-        let generation = if mutants::planted!("segment-name-returns") { 0 } else { entry.index };
-        let log = Some(HiddenLog { generation, ..HiddenLog::default() });
+        let log = Some(HiddenLog { generation: entry.index, ..HiddenLog::default() });
         let arriving = MoveRecord { log, ..MoveRecord::new(id, MovePhase::Arriving) };
         self.partitions.moves.set(at, Some(arriving));
         Ok(())
@@ -106,9 +104,6 @@ impl ShardState {
         let log = self.arriving(entry.at, id).and_then(|record| record.log.as_mut());
         let log = log.ok_or(Refusal::ConditionFailed { actual: None })?;
         let mut longer = HiddenLog { start: log.start.max(local_start), ..*log };
-        if mutants::planted!("copy-ignores-end") {
-            longer.end = expected_end;
-        }
         if expected_end != longer.end {
             return Err(Refusal::ConditionFailed { actual: Some(longer.end) });
         }
@@ -151,7 +146,7 @@ impl ShardState {
             return Err(invalid("the copy lacks rows of its partition"));
         }
         let mut carried = CarriedPartition::from_rows(at, &all)?;
-        if !log.fits(&carried.partition) && !mutants::planted!("short-copy-installed") {
+        if !log.fits(&carried.partition) {
             return Err(invalid("the copy lacks batches of its partition"));
         }
         carried.partition.generation = log.generation;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use waymark_node_base::mutants::holds_unless;
 use waymark_proto::ids::{PartitionId, ReplicaId, ShardId};
 
 use super::PartitionMoveStep::{Copy, Drop, Freeze, Hold, Leave, Receive, Release, Reopen, Stay};
@@ -146,36 +145,35 @@ fn a_moved_partition_has_the_same_batches_and_goes_on_in_the_same_segment() {
 
 #[test]
 fn a_retry_after_a_move_is_a_duplicate() {
-    holds_unless("move-forgets-producers", || {
-        let (_, mut target) = TestShard::source(&[]).moved();
-        target.produce(7, 2, false).is_ok_and(|receipt| receipt.duplicate)
-    });
+    let (_, mut target) = TestShard::source(&[]).moved();
+    assert!(
+        target.produce(7, 2, false).is_ok_and(|receipt| receipt.duplicate),
+        "the target has forgotten the producer"
+    );
 }
 
 #[test]
 fn the_epoch_rises_above_any_that_the_source_has_announced() {
-    holds_unless("move-keeps-epoch", || {
-        let source = TestShard::source(&[]);
-        let announced = source.state.partition(at()).unwrap().leader_epoch + 1;
-        let (_, target) = source.moved();
-        target.state.partition(at()).unwrap().leader_epoch > announced
-    });
+    let source = TestShard::source(&[]);
+    let announced = source.state.partition(at()).unwrap().leader_epoch + 1;
+    let (_, target) = source.moved();
+    assert!(
+        target.state.partition(at()).unwrap().leader_epoch > announced,
+        "the source may have announced epoch {announced}"
+    );
 }
 
 #[test]
 fn a_queue_moves_with_its_partition_and_a_late_reset_is_refused() {
-    holds_unless("move-forgets-queues", || {
-        let (mut source, key) =
-            (TestShard::source(&[]), ShareKey { at: at(), group: "jobs".into() });
-        let start = Some(ShareStart { epoch: 4, offset: 2 });
-        let opening = ShareOpening { key: key.clone(), dropped_epoch: None, start };
-        let reset = Command::Share(ShareEntry::Open(vec![opening]));
-        source.apply(reset.clone());
-        let (mut source, target) = source.moved();
-        assert_eq!(source.apply(reset), Reply::Refused(Refusal::Moving(at())));
-        assert_eq!(source.state.share_partitions().count(), 0);
-        target.state.share_partition(&key).map(|share| share.start()) == start
-    });
+    let (mut source, key) = (TestShard::source(&[]), ShareKey { at: at(), group: "jobs".into() });
+    let start = Some(ShareStart { epoch: 4, offset: 2 });
+    let opening = ShareOpening { key: key.clone(), dropped_epoch: None, start };
+    let reset = Command::Share(ShareEntry::Open(vec![opening]));
+    source.apply(reset.clone());
+    let (mut source, target) = source.moved();
+    assert_eq!(source.apply(reset), Reply::Refused(Refusal::Moving(at())));
+    assert_eq!(source.state.share_partitions().count(), 0);
+    assert_eq!(target.state.share_partition(&key).map(|share| share.start()), start);
 }
 
 #[test]
@@ -189,23 +187,19 @@ fn a_bundle_of_the_target_has_a_higher_generation_than_those_of_the_source() {
         assert_eq!(shard.apply(Command::Tiering(TieringEntry { at: at(), step })), Reply::Done);
         shard.state.partition(at()).unwrap().remote.unwrap().bundles().back().unwrap().generation
     }
-    holds_unless("bundle-generation-returns", || {
-        let mut source = TestShard::source(&[("remote.storage.enable", "true")]);
-        let first = offload(&mut source, 0, 2);
-        source.stored.drain(..2);
-        offload(&mut source.moved().1, 2, 3) > first
-    });
+    let mut source = TestShard::source(&[("remote.storage.enable", "true")]);
+    let first = offload(&mut source, 0, 2);
+    source.stored.drain(..2);
+    assert!(offload(&mut source.moved().1, 2, 3) > first, "the source has used generation {first}");
 }
 
 #[test]
 fn of_a_stay_and_a_freeze_the_first_one_wins() {
-    holds_unless("stay-thaws", || {
-        let (mut stays, mut leaves) = (TestShard::source(&[]), TestShard::source(&[]));
-        assert!(stays.step(1, Leave) && stays.step(1, Stay) && !stays.step(1, Freeze));
-        assert!(leaves.step(1, Leave) && leaves.step(1, Freeze));
-        leaves.step(1, Stay);
-        stays.is_open() && !leaves.is_open()
-    });
+    let (mut stays, mut leaves) = (TestShard::source(&[]), TestShard::source(&[]));
+    assert!(stays.step(1, Leave) && stays.step(1, Stay) && !stays.step(1, Freeze));
+    assert!(leaves.step(1, Leave) && leaves.step(1, Freeze));
+    leaves.step(1, Stay);
+    assert!(stays.is_open() && !leaves.is_open(), "the later step has won");
 }
 
 #[test]
@@ -219,70 +213,61 @@ fn a_partition_whose_target_is_gone_reopens_whole() {
 
 #[test]
 fn a_held_partition_lets_its_open_transaction_go_on_and_is_not_frozen_under_it() {
-    holds_unless("open-transaction-moves", || {
-        let mut source = TestShard::source(&[]);
-        source.produce(8, 0, true).unwrap();
-        assert!(source.step(1, Leave) && source.step(1, Hold));
-        assert!(source.produce(8, 1, true).is_ok() && source.produce(7, 3, false).is_ok());
-        for sequence in [0, 1] {
-            assert_eq!(source.produce(9, sequence, true), Err(Refusal::Moving(at())));
-        }
-        assert_eq!(source.state.move_record(at()).unwrap().phase, MovePhase::Blocking);
-        assert!(source.step(1, Release) && source.produce(9, 0, true).is_ok());
-        !source.step(1, Freeze)
-    });
+    let mut source = TestShard::source(&[]);
+    source.produce(8, 0, true).unwrap();
+    assert!(source.step(1, Leave) && source.step(1, Hold));
+    assert!(source.produce(8, 1, true).is_ok() && source.produce(7, 3, false).is_ok());
+    for sequence in [0, 1] {
+        assert_eq!(source.produce(9, sequence, true), Err(Refusal::Moving(at())));
+    }
+    assert_eq!(source.state.move_record(at()).unwrap().phase, MovePhase::Blocking);
+    assert!(source.step(1, Release) && source.produce(9, 0, true).is_ok());
+    assert!(!source.step(1, Freeze), "the partition is frozen under a transaction");
 }
 
 #[test]
 fn a_late_opening_does_not_bring_a_moved_partition_back_empty() {
-    holds_unless("moved-partition-reopens", || {
-        let (mut source, _) = TestShard::source(&[]).moved();
-        source.apply(open(&[])) == Reply::Refused(Refusal::Moving(at())) && !source.is_open()
-    });
+    let (mut source, _) = TestShard::source(&[]).moved();
+    assert!(
+        source.apply(open(&[])) == Reply::Refused(Refusal::Moving(at())) && !source.is_open(),
+        "the source has opened the partition again"
+    );
 }
 
 #[test]
 fn a_deleted_topic_leaves_no_hidden_copy_and_gets_none() {
-    holds_unless("deleted-topic-arrives", || {
-        let mut target = TestShard::empty(2);
-        assert!(target.step(1, Receive));
-        target.apply(Command::ClosePartitions { topic: topic(1) });
-        target.step(1, Receive);
-        target.state.stored_partitions().count() == 0
-    });
+    let mut target = TestShard::empty(2);
+    assert!(target.step(1, Receive));
+    target.apply(Command::ClosePartitions { topic: topic(1) });
+    target.step(1, Receive);
+    assert_eq!(target.state.stored_partitions().count(), 0);
 }
 
 #[test]
 fn a_partition_is_not_compacted_while_it_is_copied() {
-    holds_unless("leaving-partition-compacts", || {
-        let mut source = TestShard::source(&[("cleanup.policy", "compact")]);
-        let seal = CompactionEntry { at: at(), step: CompactionStep::SealSegment { below: 3 } };
-        source.step(1, Leave);
-        source.apply(Command::Compaction(seal)) != Reply::Done
-    });
+    let mut source = TestShard::source(&[("cleanup.policy", "compact")]);
+    let seal = CompactionEntry { at: at(), step: CompactionStep::SealSegment { below: 3 } };
+    source.step(1, Leave);
+    assert_ne!(source.apply(Command::Compaction(seal)), Reply::Done);
 }
 
 #[test]
 fn a_repeated_part_is_refused_with_the_true_end() {
-    holds_unless("copy-ignores-end", || {
-        let (copies, mut target) = (TestShard::source(&[]).copies(0, 0), TestShard::empty(2));
-        assert!(target.step(1, Receive) && target.step(1, copies[0].clone()));
-        let again = PartitionMoveEntry { at: at(), id: 1, step: copies[0].clone() };
-        let refusal = Refusal::ConditionFailed { actual: Some(1) };
-        target.apply(Command::PartitionMove(again)) == Reply::Refused(refusal)
-    });
+    let (copies, mut target) = (TestShard::source(&[]).copies(0, 0), TestShard::empty(2));
+    assert!(target.step(1, Receive) && target.step(1, copies[0].clone()));
+    let again = PartitionMoveEntry { at: at(), id: 1, step: copies[0].clone() };
+    let refusal = Refusal::ConditionFailed { actual: Some(1) };
+    assert_eq!(target.apply(Command::PartitionMove(again)), Reply::Refused(refusal));
 }
 
 #[test]
 fn a_copy_that_lacks_a_batch_or_a_row_is_not_installed() {
-    holds_unless("short-copy-installed", || {
-        let (mut source, mut target) = (TestShard::source(&[]), TestShard::empty(2));
-        assert!(source.step(1, Leave) && source.step(1, Freeze) && target.step(1, Receive));
-        let [rows, install] = source.installs();
-        assert!(source.copies(0, 0).into_iter().take(2).all(|step| target.step(1, step)));
-        assert!(!target.step(1, install.clone()) && target.step(1, rows));
-        !target.step(1, install)
-    });
+    let (mut source, mut target) = (TestShard::source(&[]), TestShard::empty(2));
+    assert!(source.step(1, Leave) && source.step(1, Freeze) && target.step(1, Receive));
+    let [rows, install] = source.installs();
+    assert!(source.copies(0, 0).into_iter().take(2).all(|step| target.step(1, step)));
+    assert!(!target.step(1, install.clone()) && target.step(1, rows));
+    assert!(!target.step(1, install), "a copy that lacks a batch is installed");
 }
 
 #[test]
@@ -301,17 +286,15 @@ fn a_copy_that_retention_overtakes_goes_on_at_the_new_start() {
 
 #[test]
 fn a_backup_sees_a_partition_that_has_left_the_shard_of_its_catalog() {
-    holds_unless("misplaced-partition-unseen", || {
-        let mut catalog = TestShard::empty(0);
-        for command in [bootstrap(3), pool(3, 3), create(topic(1), "orders", 1)] {
-            catalog.apply(Command::Catalog(command));
-        }
-        let catalog = catalog.state.catalog().unwrap();
-        let misplaced = |shard: &TestShard| shard.state.misplaced_partitions(catalog).count();
-        let unmoved = TestShard::source(&[]);
-        let (source, target) = unmoved.clone().moved();
-        [&unmoved, &source, &target].map(misplaced) == [0, 1, 1]
-    });
+    let mut catalog = TestShard::empty(0);
+    for command in [bootstrap(3), pool(3, 3), create(topic(1), "orders", 1)] {
+        catalog.apply(Command::Catalog(command));
+    }
+    let catalog = catalog.state.catalog().unwrap();
+    let misplaced = |shard: &TestShard| shard.state.misplaced_partitions(catalog).count();
+    let unmoved = TestShard::source(&[]);
+    let (source, target) = unmoved.clone().moved();
+    assert_eq!([&unmoved, &source, &target].map(misplaced), [0, 1, 1]);
 }
 
 proptest! {

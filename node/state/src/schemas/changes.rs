@@ -146,9 +146,7 @@ impl SchemaRegistry {
 
     /// Skips the ids of schemas that a backup, a recovery or an import may have missed.
     pub(crate) fn skip_ids(&mut self) {
-        if !mutants::planted!("restore-reuses-ids") {
-            self.root.last_id = self.root.last_id.saturating_add(SKIPPED_IDS);
-            self.dirty.insert(RegistryRow::Root);
-        }
+        self.root.last_id = self.root.last_id.saturating_add(SKIPPED_IDS);
+        self.dirty.insert(RegistryRow::Root);
     }
 }

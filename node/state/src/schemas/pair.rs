@@ -3,8 +3,6 @@
 
 use std::sync::Arc;
 
-use waymark_node_base::mutants;
-
 use super::{RegistryRow, SchemaRegistry, StoredSchema, StoredVersion, ids_under};
 use crate::reply::Refusal;
 use crate::standby::RestoredSchema;
@@ -70,10 +68,8 @@ impl SchemaRegistry {
             };
             let (subject, number, _) =
                 self.uses(*referenced_ids.get(index)?).min_by_key(distance)?;
-            if !mutants::planted!("reference-not-renumbered") {
-                subject.clone_into(&mut reference.subject);
-                reference.version = number;
-            }
+            subject.clone_into(&mut reference.subject);
+            reference.version = number;
         }
         Some(schema)
     }

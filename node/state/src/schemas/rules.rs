@@ -84,9 +84,7 @@ impl SchemaRegistry {
         };
         let known = ids_under(&self.ids_by_fingerprint, new.schema.fingerprint).next();
         let id = new.imported.map(|imported| imported.id).or(known).or(last_id.checked_add(1));
-        if let Some(ceiling) = self.id_ceiling.filter(|ceiling| id > Some(*ceiling))
-            && !mutants::planted!("ceiling-ignored")
-        {
+        if let Some(ceiling) = self.id_ceiling.filter(|ceiling| id > Some(*ceiling)) {
             return Err(NotPermitted.because(format_args!(
                 "the ids above {ceiling} belong to the standby: run `waymark standby unpair`, and \
                  pair the clusters again afterwards"

@@ -86,12 +86,10 @@ fn an_id_is_never_given_to_another_schema() {
 
 #[test]
 fn a_restored_registry_skips_the_ids_that_clients_may_have_cached() {
-    holds_unless("restore-reuses-ids", || {
-        let mut registry = SchemaRegistry::default();
-        registry.add("a", 1);
-        registry.skip_ids();
-        registry.add("a", 2) == (2, 100_002)
-    });
+    let mut registry = SchemaRegistry::default();
+    registry.add("a", 1);
+    registry.skip_ids();
+    assert_eq!(registry.add("a", 2), (2, 100_002));
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! Decides for ever, in the log of their destination, whether a batch of dead letters is stored.
 
-use waymark_node_base::mutants;
-
 use super::command::LetterBatch;
 use crate::producer::{Producer, RememberedBatch};
 use crate::reply::Refusal;
@@ -25,9 +23,6 @@ impl ShardState {
             let is_stored =
                 known.epoch == producer_epoch && known.last_sequence() != FENCE_SEQUENCE;
             return if is_stored { Err(Refusal::DuplicateSequence) } else { Ok(()) };
-        }
-        if mutants::planted!("late-letter-unfenced") {
-            return Ok(());
         }
         let fence = RememberedBatch {
             first_sequence: FENCE_SEQUENCE,

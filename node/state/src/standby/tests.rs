@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use waymark_node_base::mutants::holds_unless;
 use waymark_proto::ids::{ShardId, TopicId};
 use waymark_proto::mirror::ID_RANGE;
 use waymark_proto::schemas::{SchemaDefinition, SchemaReference, SchemaType};
@@ -143,40 +142,38 @@ fn a_standby_takes_the_rights_of_the_main_cluster_and_keeps_those_of_its_audit_t
 
 #[test]
 fn rights_change_with_the_last_part_of_an_import_and_outlast_a_restart_before_it() {
-    holds_unless("half-snapshot-applied", || {
-        let (mut main, mut standby) = paired();
-        main.apply(allow("orders")).unwrap();
-        let whole = standby.import_of(&main);
-        standby
-            .step(PairChange::Import(CatalogImport { is_last: false, ..whole.clone() }))
-            .unwrap();
-        let is_unchanged = standby.rights().is_empty();
-        let mut state = ShardState::new(ShardId::CATALOG);
-        state.catalog = Some(standby);
-        let rows = state.into_rows().flatten().filter_map(|row| Some((row.key, row.value?)));
-        let restarted = ShardState::from_rows(ShardId::CATALOG, &Vec::from_iter(rows)).unwrap();
-        let mut standby = restarted.catalog.unwrap();
-        let last = CatalogImport { part: 1, changes: Vec::new(), ..whole };
-        assert!(
-            standby
-                .step(PairChange::Import(CatalogImport { import_id: 2, ..last.clone() }))
-                .is_err()
-        );
+    let (mut main, mut standby) = paired();
+    main.apply(allow("orders")).unwrap();
+    let whole = standby.import_of(&main);
+    standby.step(PairChange::Import(CatalogImport { is_last: false, ..whole.clone() })).unwrap();
+    let is_unchanged = standby.rights().is_empty();
+    let mut state = ShardState::new(ShardId::CATALOG);
+    state.catalog = Some(standby);
+    let rows = state.into_rows().flatten().filter_map(|row| Some((row.key, row.value?)));
+    let restarted = ShardState::from_rows(ShardId::CATALOG, &Vec::from_iter(rows)).unwrap();
+    let mut standby = restarted.catalog.unwrap();
+    let last = CatalogImport { part: 1, changes: Vec::new(), ..whole };
+    assert!(
+        standby.step(PairChange::Import(CatalogImport { import_id: 2, ..last.clone() })).is_err()
+    );
+    assert!(
         is_unchanged
             && standby.step(PairChange::Import(last)).is_ok()
-            && standby.rights() == ["orders"]
-    });
+            && standby.rights() == ["orders"],
+        "only the last part applies the import"
+    );
 }
 
 #[test]
 fn a_late_import_brings_back_no_right() {
-    holds_unless("stale-snapshot-wins", || {
-        let (mut main, mut standby) = paired();
-        main.apply(allow("orders")).unwrap();
-        let late = standby.import_of(&main);
-        standby.copy(&paired().0);
-        standby.step(PairChange::Import(late)).is_err() && standby.rights().is_empty()
-    });
+    let (mut main, mut standby) = paired();
+    main.apply(allow("orders")).unwrap();
+    let late = standby.import_of(&main);
+    standby.copy(&paired().0);
+    assert!(
+        standby.step(PairChange::Import(late)).is_err() && standby.rights().is_empty(),
+        "the late import is applied"
+    );
 }
 
 #[test]
@@ -207,14 +204,12 @@ fn limits_and_the_own_settings_of_topics_take_effect_at_the_promotion() {
 
 #[test]
 fn no_id_names_two_schemas_when_both_clusters_register_after_a_failover() {
-    holds_unless("ceiling-ignored", || {
-        let (mut main, mut standby) = paired();
-        standby.copy(&main);
-        standby.fail_over();
-        main.schemas.skip_ids_to(ID_RANGE - 1);
-        assert_eq!(main.add_schema("a", 1), Some(ID_RANGE));
-        main.add_schema("a", 2) != standby.add_schema("a", 3)
-    });
+    let (mut main, mut standby) = paired();
+    standby.copy(&main);
+    standby.fail_over();
+    main.schemas.skip_ids_to(ID_RANGE - 1);
+    assert_eq!(main.add_schema("a", 1), Some(ID_RANGE));
+    assert_ne!(main.add_schema("a", 2), standby.add_schema("a", 3));
 }
 
 #[test]
@@ -234,28 +229,20 @@ fn the_clusters_of_a_former_pair_give_different_ids_and_a_switch_keeps_the_range
 
 #[test]
 fn a_restored_schema_keeps_its_id_and_its_references_while_the_latest_version_stays() {
-    holds_unless("reference-not-renumbered", || {
-        let (_, mut new) = paired();
-        new.fail_over();
-        let latest = new.add_schema("part", 9).unwrap();
-        let restored = |id, subject: &str, schema, referenced_ids| {
-            let (subject, author) = (subject.to_owned(), String::new());
-            PairChange::RestoreSchema(RestoredSchema {
-                id,
-                subject,
-                schema,
-                referenced_ids,
-                author,
-            })
-        };
-        assert!(new.step(restored(latest, "part", schema(1, Vec::new()), Vec::new())).is_err());
-        new.step(restored(1, "part", schema(1, Vec::new()), Vec::new())).unwrap();
-        let whole = schema(2, vec![SchemaReference::new("r", "part", 1)]);
-        new.step(restored(2, "whole", whole, vec![1])).unwrap();
-        assert_eq!(new.schemas.subject("part").unwrap().live().last().unwrap().1.id, latest);
-        let reference = &new.schemas.schema(2).unwrap().definition.references[0];
-        new.schemas.version(&reference.subject, reference.version).unwrap().id == 1
-    });
+    let (_, mut new) = paired();
+    new.fail_over();
+    let latest = new.add_schema("part", 9).unwrap();
+    let restored = |id, subject: &str, schema, referenced_ids| {
+        let (subject, author) = (subject.to_owned(), String::new());
+        PairChange::RestoreSchema(RestoredSchema { id, subject, schema, referenced_ids, author })
+    };
+    assert!(new.step(restored(latest, "part", schema(1, Vec::new()), Vec::new())).is_err());
+    new.step(restored(1, "part", schema(1, Vec::new()), Vec::new())).unwrap();
+    let whole = schema(2, vec![SchemaReference::new("r", "part", 1)]);
+    new.step(restored(2, "whole", whole, vec![1])).unwrap();
+    assert_eq!(new.schemas.subject("part").unwrap().live().last().unwrap().1.id, latest);
+    let reference = &new.schemas.schema(2).unwrap().definition.references[0];
+    assert_eq!(new.schemas.version(&reference.subject, reference.version).unwrap().id, 1);
 }
 
 #[test]
@@ -275,12 +262,10 @@ fn a_fence_stops_records_and_retention_until_it_is_lifted() {
 
 #[test]
 fn a_promotion_that_arrives_after_its_switch_was_cancelled_is_refused() {
-    holds_unless("cancel-keeps-term", || {
-        let (_, mut standby) = paired();
-        let late = StandbyEntry { term: 1, time_ms: 1, change: PairChange::TakeOver };
-        standby.step(PairChange::RaiseTerm).unwrap();
-        standby.apply(CatalogCommand::Standby(late)).is_err()
-    });
+    let (_, mut standby) = paired();
+    let late = StandbyEntry { term: 1, time_ms: 1, change: PairChange::TakeOver };
+    standby.step(PairChange::RaiseTerm).unwrap();
+    assert!(standby.apply(CatalogCommand::Standby(late)).is_err(), "the late promotion is applied");
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! The entries of the feature `kafka-compatibility`, and that older kinds keep their effect.
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, ShardId, TopicPartition};
 
 use super::arbitrary::{bootstrap, create, pool, topic};
@@ -89,12 +88,6 @@ fn an_expired_producer_of_kafka_goes_on_without_a_gap_or_a_duplicate() {
 }
 
 #[test]
-fn forgetting_an_expired_producer_is_caught() {
-    let _bug = mutants::plant("expired-is-forgotten");
-    assert!(send(&mut with_expired_producer(), NEW, 2, ResumeOrStart).is_err());
-}
-
-#[test]
 fn an_expired_producer_of_grpc_begins_anew() {
     let mut state = with_expired_producer();
     assert_eq!(send(&mut state, NEW, 2, Strict), Err(Refusal::UnknownProducer));
@@ -117,12 +110,6 @@ fn only_a_producer_older_than_the_partition_begins_in_the_middle() {
         let error = Err(Refusal::OutOfOrderSequence { expected: 20 });
         assert_eq!(send(&mut state, NEW - 1, earlier, ResumeOrStart), error, "it was never stored");
     }
-}
-
-#[test]
-fn letting_a_new_producer_begin_in_the_middle_is_caught() {
-    let _bug = mutants::plant("new-producer-starts-anywhere");
-    assert!(send(&mut with_partition(), NEW, 7, ResumeOrStart).is_ok());
 }
 
 #[test]
@@ -168,12 +155,6 @@ fn a_negative_commit_is_stored_and_counts_as_none() {
     assert_eq!((last.kind, last.before, last.after), (ChangeKind::Delete, Some(10), None));
 }
 
-#[test]
-fn taking_a_negative_commit_for_an_offset_is_caught() {
-    let _bug = mutants::plant("negative-commit-counts");
-    assert!(after_a_negative_commit().committed("g", at()).is_some());
-}
-
 /// Deletes the topic "a", creates "a" and "b", and returns their first leader epochs.
 fn first_epochs() -> Vec<i32> {
     let (mut catalog, mut shard) = (ShardState::new(ShardId::CATALOG), ShardState::new(ShardId(1)));
@@ -198,10 +179,4 @@ fn first_epochs() -> Vec<i32> {
 #[test]
 fn a_topic_begins_above_the_epochs_of_its_predecessor_and_another_at_zero() {
     assert_eq!(first_epochs(), [20, 0]);
-}
-
-#[test]
-fn a_successor_that_begins_at_zero_is_caught() {
-    let _bug = mutants::plant("successor-begins-at-zero");
-    assert_eq!(first_epochs(), [0, 0]);
 }

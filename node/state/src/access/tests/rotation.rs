@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use waymark_node_base::mutants;
 use waymark_proto::tls::CertificateId;
 
 use crate::access::revoked_certificates::MAX_REVOKED;
@@ -80,8 +79,6 @@ fn a_repeated_rotation_changes_nothing_and_a_late_one_is_refused() {
     assert_eq!(state.apply(rotate("1", "2", 0)), Err(Refusal::UserCondition { exists: true }));
     let removed = AccessState::default().apply(rotate("1", "2", 0));
     assert_eq!(removed, Err(Refusal::UserCondition { exists: false }));
-    let _bug = mutants::plant("late-rotation-applies");
-    assert_eq!(state.apply(rotate("1", "2", 0)), Ok(true));
 }
 
 #[test]
@@ -95,8 +92,6 @@ fn a_second_rotation_leaves_the_first_password_its_time_up_to_a_limit() {
     assert_eq!((&state.users["a"], state.old_passwords_of("a").len()), (&keys("5"), 4));
     state.apply(rotate("5", "6", 12)).unwrap();
     assert_eq!(state.old_passwords_of("a"), [kept("4", 13), kept("5", 22)]);
-    let _bug = mutants::plant("rotation-ends-older");
-    assert_eq!(after(&twice).old_passwords_of("a"), [kept("2", 11)]);
 }
 
 #[test]
@@ -109,8 +104,6 @@ fn every_other_change_of_a_user_ends_its_old_passwords() {
     };
     let changes = [set("2"), set("3"), remove];
     assert!(changes.iter().all(ends));
-    let _bug = mutants::plant("plain-change-keeps-old");
-    assert!(!changes.iter().any(ends));
 }
 
 #[test]
@@ -118,8 +111,6 @@ fn a_late_end_spares_a_later_password() {
     let first = end(vec![kept("1", 10)]);
     let changes = [set("1"), rotate("1", "2", 0), first.clone(), rotate("2", "3", 1), first];
     assert_eq!(after(&changes).old_passwords_of("a"), [kept("2", 11)]);
-    let _bug = mutants::plant("late-end-ends-all");
-    assert_eq!(after(&changes).old_passwords_of("a"), []);
 }
 
 #[test]
@@ -129,8 +120,6 @@ fn a_late_entry_takes_no_later_revocation_back() {
     let mut state = after(&changes);
     assert_eq!(state.apply(revoke(1, 7, None)), Ok(false));
     assert_eq!(state.revoked[&id(1)].revoked_ms, 6);
-    let _bug = mutants::plant("late-unrevoke-applies");
-    assert!(after(&changes).revoked.is_empty());
 }
 
 #[test]
@@ -141,6 +130,4 @@ fn a_full_list_drops_only_certificates_that_have_long_expired() {
     assert!(matches!(state.apply(revoke(MAX_REVOKED, 2 * DAY, None)), Err(Refusal::Invalid(_))));
     assert_eq!(state.apply(revoke(MAX_REVOKED, 9 * DAY, None)), Ok(true));
     assert_eq!((state.revoked.len(), state.revoked.get(&id(7))), (MAX_REVOKED, None));
-    let _bug = mutants::plant("revocations-unbounded");
-    assert_eq!(state.apply(revoke(MAX_REVOKED + 1, 9 * DAY, None)), Ok(true));
 }

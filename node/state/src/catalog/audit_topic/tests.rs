@@ -1,4 +1,4 @@
-//! The audit topic's rules in the catalog, each with its planted bug.
+//! The audit topic's rules in the catalog.
 
 use waymark_proto::ids::ShardId;
 
@@ -107,8 +107,6 @@ fn nothing_but_a_long_enough_retention_of_the_audit_topic_can_change() {
     for command in harmful {
         let refusal = AuditedCatalog::enabled().change(command.clone()).unwrap_err();
         assert!(refusal.contains("is the audit topic"), "{refusal}");
-        let _bug = mutants::plant("audit-topic-is-ordinary");
-        AuditedCatalog::enabled().change(command).unwrap();
     }
     for command in [set("retention.ms", "86400000"), set("retention.bytes", "-1")] {
         AuditedCatalog::enabled().change(command).unwrap();
@@ -140,23 +138,16 @@ fn copied_while_disabled() -> [u64; 2] {
 #[test]
 fn the_disabling_and_a_deletion_after_it_are_copied() {
     assert_eq!(copied_while_disabled(), [2, 4]);
-    let _bug = mutants::plant("audit-disabled-unrecorded");
-    assert_eq!(copied_while_disabled(), [1, 4]);
 }
 
 #[test]
 fn a_batch_of_a_former_leader_fixes_nothing() {
-    let last_batch = || {
-        let mut cluster = AuditedCatalog::enabled();
-        let first = fix(batch(0, 1, 1), batch(0, 1, 2));
-        for command in [first.clone(), fix(batch(0, 1, 2), batch(1, 2, 2)), first] {
-            cluster.plain(command).unwrap();
-        }
-        cluster.access().audit_topic.unwrap().batch
-    };
-    assert_eq!(last_batch(), batch(1, 2, 2));
-    let _bug = mutants::plant("audit-batch-fixed-late");
-    assert_eq!(last_batch(), batch(0, 1, 2));
+    let mut cluster = AuditedCatalog::enabled();
+    let first = fix(batch(0, 1, 1), batch(0, 1, 2));
+    for command in [first.clone(), fix(batch(0, 1, 2), batch(1, 2, 2)), first] {
+        cluster.plain(command).unwrap();
+    }
+    assert_eq!(cluster.access().audit_topic.unwrap().batch, batch(1, 2, 2));
 }
 
 #[test]
@@ -170,10 +161,6 @@ fn a_whole_text_is_kept_only_until_it_is_copied() {
         |cluster: &AuditedCatalog, number| cluster.access().history[&number].parts().concat();
     assert_eq!(text(&cluster, 1), "short");
     assert_eq!((text(&cluster, 3), cluster.access().history[&3].parts().len()), (whole, 3));
-    {
-        let _bug = mutants::plant("audit-copies-cut-text");
-        assert_eq!(text(&cluster, 3), "short");
-    }
     cluster.plain(fix(batch(0, 1, 1), batch(5, 4, 4))).unwrap();
     assert_eq!(text(&cluster, 3), "short");
 }

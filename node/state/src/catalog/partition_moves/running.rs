@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
 
 use super::{PartitionMove, QueuedMove, refuse};
@@ -37,8 +36,7 @@ impl Catalog {
         if topic.past_shards.len() >= MOST_PAST_SHARDS {
             topic.past_shards.retain(|shard, _| self.shards.contains_key(shard));
         }
-        for shard in [from, to].into_iter().filter(|_| !mutants::planted!("past-shards-forgotten"))
-        {
+        for shard in [from, to] {
             topic.past_shards.entry(shard).or_default().insert(at.partition.0);
         }
         self.dirty.topics.insert(at.topic);

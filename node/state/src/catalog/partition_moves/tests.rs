@@ -1,6 +1,5 @@
 //! Tests of the catalog's moves of partitions.
 
-use waymark_node_base::mutants::holds_unless;
 use waymark_proto::ids::{NodeId, PartitionId};
 
 use super::*;
@@ -143,16 +142,15 @@ fn a_move_never_switches_to_a_shard_that_the_catalog_has_dropped() {
 
 #[test]
 fn the_deletion_of_a_topic_reaches_the_target_of_its_move() {
-    holds_unless("past-shards-forgotten", || {
-        let (mut catalog, targets) = (with_topic(), vec![(0, ShardId(2))]);
-        let reason = PartitionMoveReason::Spread;
-        change(&mut catalog, [PartitionMoveChange::Queue { topic: topic(1), reason, targets }]);
-        begin(&mut catalog);
-        catalog
-            .apply(CatalogCommand::DeleteTopic { topic: topic(1), successor_epoch: None })
-            .unwrap();
-        assert_eq!(catalog.partition_moves().count(), 0);
-        let close = (ShardId(2), Command::ClosePartitions { topic: topic(1) });
-        catalog.unfinished_steps().any(|step| step.commands.contains(&close))
-    });
+    let (mut catalog, targets) = (with_topic(), vec![(0, ShardId(2))]);
+    let reason = PartitionMoveReason::Spread;
+    change(&mut catalog, [PartitionMoveChange::Queue { topic: topic(1), reason, targets }]);
+    begin(&mut catalog);
+    catalog.apply(CatalogCommand::DeleteTopic { topic: topic(1), successor_epoch: None }).unwrap();
+    assert_eq!(catalog.partition_moves().count(), 0);
+    let close = (ShardId(2), Command::ClosePartitions { topic: topic(1) });
+    assert!(
+        catalog.unfinished_steps().any(|step| step.commands.contains(&close)),
+        "the target is not told to close the topic"
+    );
 }

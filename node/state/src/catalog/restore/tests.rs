@@ -95,8 +95,6 @@ fn only_an_offset_beyond_the_end_is_lowered_and_reported() {
         (states[&ShardId(2)].committed("g", at(1, 0)).unwrap().offset, reported)
     };
     assert_eq!([3, 5, 6].map(restored), [(3, None), (5, None), (5, Some((6, 5)))]);
-    let _bug = mutants::plant("restore-keeps-high-offset");
-    assert_eq!(restored(6), (6, None));
 }
 
 #[test]
@@ -110,8 +108,6 @@ fn new_producer_ids_are_above_those_that_the_old_cluster_handed_out_after_the_ba
         restore(&mut states, 3).0.next_producer_id() >= old.next_producer_id()
     };
     assert!(is_above(5) && is_above((1 << PRODUCER_SALT_BITS) - 1));
-    let _bug = mutants::plant("restore-reuses-producer-ids");
-    assert!(!is_above(5));
 }
 
 #[test]

@@ -18,7 +18,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use moves::{Move, ShardAssignment};
 pub(crate) use nodes::Registration;
 pub use nodes::{NodeList, NodePhase, NodeRecord};
-use waymark_node_base::mutants;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use super::Catalog;
@@ -120,10 +119,10 @@ impl Catalog {
 
     fn finish_upgrade(&mut self, features: Features, checked: &[NodeId]) -> Result<Reply, Refusal> {
         match self.nodes.keys().find(|node| !checked.contains(node)) {
-            Some(node) if !mutants::planted!("joins-during-activation") => {
+            Some(node) => {
                 refuse(format!("node {node} has joined meanwhile: finish the upgrade again"))
             }
-            _ => Ok(self.activate(features)),
+            None => Ok(self.activate(features)),
         }
     }
 

@@ -111,8 +111,7 @@ impl Catalog {
     }
 
     pub(super) fn end_move(&mut self, shard: ShardId, id: u64, has_switched: bool) {
-        let is_meant = |it: &&Move| it.id == id || mutants::planted!("old-members-return");
-        let Some(ended) = self.move_of(shard).filter(is_meant).cloned() else { return };
+        let Some(ended) = self.move_of(shard).filter(|it| it.id == id).cloned() else { return };
         self.topology.moves.remove(&shard);
         let Some(entry) = self.shards.get_mut(&shard) else {
             if has_switched {

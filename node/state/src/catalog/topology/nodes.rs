@@ -113,7 +113,7 @@ impl Catalog {
         features: Features,
     ) -> Result<Reply, Refusal> {
         let (node, lacks) = (info.node, self.features.without(features));
-        if !lacks.is_empty() && !mutants::planted!("admits-older-programs") {
+        if !lacks.is_empty() {
             return refuse(format!(
                 "the program of node {node} does not know {lacks}: start it with the program of the other nodes"
             ));

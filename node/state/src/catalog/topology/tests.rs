@@ -1,4 +1,4 @@
-//! Tests of joining, draining, removing and moving, each rule with its planted bug.
+//! Tests of joining, draining, removing and moving.
 
 use waymark_node_base::mutants::holds_unless;
 use waymark_proto::ids::ReplicaId;
@@ -112,7 +112,7 @@ fn a_cancelled_move_keeps_its_target_until_the_leader_reports() {
 #[test]
 fn a_late_report_does_not_end_a_later_move() {
     let second = after(four_nodes(), [start(&[1], &[4]), end(1, true), start(&[4], &[1])]);
-    holds_unless("old-members-return", || after(second.clone(), [end(1, true)]) == second);
+    assert_eq!(after(second.clone(), [end(1, true)]), second);
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn no_node_is_in_the_cluster_without_knowing_its_features() {
         features: Features::all(),
         checked: (1..=nodes).map(NodeId).collect(),
     };
-    holds_unless("joins-during-activation", || four_nodes().change_topology(finish(3)).is_err());
+    assert!(four_nodes().change_topology(finish(3)).is_err(), "the fourth node was not checked");
     let info = NodeInfo { node: NodeId(5), ..NodeInfo::default() };
     let too_old = Change::Join { info, journal: 7, features: Features::NONE };
     assert!(refusal(&after(four_nodes(), [finish(4)]), too_old).contains("does not know"));

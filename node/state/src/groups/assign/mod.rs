@@ -38,7 +38,6 @@ use std::sync::Arc;
 
 pub(super) use locality::Locality;
 pub use locality::{PartitionRacks, is_partial_rack};
-use waymark_node_base::mutants;
 use waymark_proto::ids::{TopicId, TopicPartition};
 
 /// A member's id; shared because every partition names its owner.
@@ -127,7 +126,6 @@ pub(super) fn assign_by_rack(
     locality: &Locality<'_>,
 ) -> BTreeMap<TopicPartition, MemberId> {
     match assignor {
-        _ if mutants::planted!("assignor-ignores-racks") => assign(assignor, input),
         Assignor::Range => range_by_rack::assign(input, locality),
         // As in Kafka: programs choose it for its fixed order.
         Assignor::RoundRobin => round_robin::assign(input),

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
 use super::subscribers::{members_in_order, topics_in_order};
@@ -16,9 +15,6 @@ pub(super) fn assign(input: &AssignmentInput<'_>) -> BTreeMap<TopicPartition, Me
         let sharers = i32::try_from(topic.subscribers.len()).unwrap_or(i32::MAX);
         let each = topic.partitions / sharers;
         let mut longer = topic.partitions % sharers;
-        if mutants::planted!("range-drops-the-rest") {
-            longer = 0;
-        }
         let mut next = 0;
         for index in topic.subscribers {
             let end = next + each + i32::from(longer > 0);

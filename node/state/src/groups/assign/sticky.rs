@@ -17,7 +17,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
 use super::current_owners::{self, Claim};
@@ -30,9 +29,6 @@ use super::{AssignmentInput, MemberId};
 pub(super) fn assign(input: &AssignmentInput<'_>) -> BTreeMap<TopicPartition, MemberId> {
     let classes = Classes::of(input);
     let mut claims = current_owners::by_pool(input, &classes);
-    if mutants::planted!("sticky-forgets-owners") {
-        claims.iter_mut().for_each(Vec::clear);
-    }
     let mut assigned = BTreeMap::new();
     for block in blocks(&classes) {
         let claims = claims_of(&classes, &block, &mut claims);

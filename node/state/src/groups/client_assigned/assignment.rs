@@ -49,8 +49,7 @@ impl Group {
         if state.phase.is_joining() {
             return Err(Refusal::Rebalancing);
         }
-        let is_due =
-            state.phase == RebalancePhase::Completing || mutants::planted!("assigned-twice");
+        let is_due = state.phase == RebalancePhase::Completing;
         if !is_due || !self.is_led_by(&assigned.leader) {
             return Ok(false);
         }

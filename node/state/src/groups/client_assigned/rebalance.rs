@@ -4,8 +4,6 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use waymark_node_base::mutants;
-
 use super::{MemberProtocol, RebalancePhase};
 use crate::groups::assign::MemberId;
 use crate::groups::events::ExpelCause;
@@ -65,8 +63,7 @@ impl Group {
 
     /// Returns whether a generation began.
     pub(super) fn end_joining_if_all_joined(&mut self) -> bool {
-        let all_joined =
-            self.members.values().all(has_joined) || mutants::planted!("rebalance-does-not-wait");
+        let all_joined = self.members.values().all(has_joined);
         self.phase() == Some(RebalancePhase::Preparing) && all_joined && self.begin_generation()
     }
 

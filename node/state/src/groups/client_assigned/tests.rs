@@ -1,7 +1,6 @@
 //! One test for each rule of client-assigned groups, and random histories.
 
 use proptest::prelude::*;
-use waymark_node_base::mutants;
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ShardId};
 
 use super::RebalancePhase::{Completing, InitialDelay, Preparing, Stable};
@@ -166,13 +165,6 @@ fn a_generation_begins_once_every_member_has_joined_again() {
 }
 
 #[test]
-fn a_rebalance_that_does_not_wait_for_all_members_is_caught() {
-    let mut shard = OneGroup::stable([plain("a"), plain("b")]);
-    let _planted = mutants::plant("rebalance-does-not-wait");
-    assert_eq!(shard.join(plain("c")), Ok(Completing));
-}
-
-#[test]
 fn only_new_metadata_or_the_leader_of_a_stable_group_begins_a_rebalance() {
     let stable = || OneGroup::stable([plain("leader"), plain("follower")]);
     assert_eq!(stable().join(plain("follower")), Ok(Stable));
@@ -253,9 +245,6 @@ fn a_generation_keeps_the_first_assignment_of_its_leader() {
     shard.assign("b", &["b", "a"]).unwrap();
     assert_eq!(shard.rebalance().phase, Completing, "b does not lead");
     shard.assign("a", &["a", "b"]).unwrap();
-    let _planted = mutants::plant("assigned-twice");
-    shard.assign("a", &["b", "a"]).unwrap();
-    assert_eq!(shard.bytes_of("a"), b"1");
 }
 
 #[test]

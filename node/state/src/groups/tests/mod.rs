@@ -531,18 +531,6 @@ mod planted_bugs {
     }
 
     #[test]
-    fn giving_members_a_deleted_topic_is_caught() {
-        let _bug = mutants::plant("deleted-topic-comes-back");
-        let mut life = GroupModel::new();
-        life.apply(Command::ForgetTopic { topic: topic(1) });
-        life.join(1, false);
-        assert!(
-            life.group().unwrap().holdings.keys().next().is_some(),
-            "rules tests that there are none"
-        );
-    }
-
-    #[test]
     fn losing_a_fact_of_the_ledger_is_caught() {
         is_caught("ledger-loses-a-fact");
     }

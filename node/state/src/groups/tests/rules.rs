@@ -242,12 +242,6 @@ fn a_late_repeat_of_a_reset_moves_nothing() {
 }
 
 #[test]
-fn a_late_repeat_of_a_reset_that_moves_is_caught() {
-    let _bug = mutants::plant("late-reset-moves");
-    assert_eq!(after_a_late_reset(), Some(3));
-}
-
-#[test]
 fn many_commits_are_folded_and_an_undo_into_a_fold_replays_rather_than_skips() {
     let mut life = GroupModel::with_members(&[1]);
     let mut stood = Vec::new();

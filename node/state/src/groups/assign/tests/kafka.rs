@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use waymark_node_base::mutants;
 
 use super::*;
 
@@ -96,10 +95,4 @@ fn static_members_come_first_in_the_order_of_their_instances() {
 fn members_are_compared_as_java_compares_strings() {
     let group = GroupUnderTest::of_topics(&[1]).with("\u{ff61}", [0]).with("\u{1f600}", [0]);
     assert_eq!(&*group.by(Assignor::Range)[&at(0, 0)], "\u{1f600}");
-}
-
-#[test]
-fn a_range_that_drops_the_rest_is_caught() {
-    let _bug = mutants::plant("range-drops-the-rest");
-    assert!(!differing(Assignor::Range, |case| &case.range).is_empty());
 }

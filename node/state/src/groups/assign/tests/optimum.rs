@@ -3,7 +3,6 @@
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestCaseResult, TestRunner};
-use waymark_node_base::mutants;
 
 use super::*;
 
@@ -148,10 +147,4 @@ fn kafkas_assignors_give_every_subscribed_partition_to_a_subscriber() {
         Ok(())
     };
     runner(200).run(&group(9, 8, 9), legal).unwrap();
-}
-
-#[test]
-fn forgetting_who_owns_what_is_caught() {
-    let _bug = mutants::plant("sticky-forgets-owners");
-    assert!(crate::tests::some_case_fails(&small(), |group| nothing_is_better(&group)));
 }

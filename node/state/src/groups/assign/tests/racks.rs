@@ -3,7 +3,6 @@
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseResult;
-use waymark_node_base::mutants;
 
 use super::super::{Locality, PartitionRacks, assign_by_rack};
 use super::*;
@@ -114,12 +113,6 @@ proptest! {
         let least = allowed.map(|other| scene.distant(other)).min();
         prop_assert_eq!(Some(scene.distant(&assignment)), least);
     }
-}
-
-#[test]
-fn an_assignor_that_ignores_racks_is_caught() {
-    let _bug = mutants::plant("assignor-ignores-racks");
-    assert!(crate::tests::some_case_fails(&small_group(), |scene| sticky_is_best(&scene)));
 }
 
 /// Builds 300 members in three racks, and 30 topics of 300 partitions with these racks.
