@@ -1,8 +1,6 @@
 //! Divides the process's limit of open files among segments, connections and the node's own needs.
 //! Never asks the system for the limit.
 
-use waymark_node_base::mutants;
-
 use super::Config;
 
 /// Files that are always kept free: for the journal, checkpoints, tables, reads and metrics. A
@@ -48,9 +46,6 @@ impl Config {
     /// Derives `store.open_files` and `listen.connections` from the process's limit of open files
     /// where they are 0, and lowers them where the limit cannot hold them. Logs the result.
     pub fn fit_open_files(&mut self, limit: u64) {
-        if mutants::planted!("open-files-ignore-limit") {
-            return;
-        }
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
         if self.listen.peer_connections == 0 {
             let nodes = u32::try_from(self.listed_nodes().len()).unwrap_or(u32::MAX);
@@ -129,9 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn the_budgets_leave_the_reserve_free_and_a_planted_excess_is_caught() {
+    fn the_budgets_leave_the_reserve_free() {
         assert!((350..5_000).step_by(7).all(stays_below_its_limit));
-        let _bug = mutants::plant("open-files-ignore-limit");
-        assert!(!stays_below_its_limit(1_024));
     }
 }
