@@ -2,8 +2,6 @@
 
 use std::str::FromStr;
 
-use waymark_node_base::mutants;
-
 use super::failure::{AvroFailure, AvroOutcome};
 use super::json::{AvroJson, AvroJsonKind, excerpt};
 use super::logical::AvroNumber;
@@ -38,7 +36,7 @@ impl UnionOverlap {
 
     pub(super) fn covers(&self, json: &str) -> bool {
         match json.as_bytes().first() {
-            Some(b'{') => self.objects && !mutants::planted!("union-branch-unnamed"),
+            Some(b'{') => self.objects,
             Some(b'-' | b'0'..=b'9') => self.numbers,
             Some(b'"') if NOT_FINITE.contains(&json) => self.not_finite,
             Some(b'"') => self.texts,

@@ -2,8 +2,6 @@
 
 use std::collections::hash_map::Entry;
 
-use waymark_node_base::mutants;
-
 use super::compare::{JsonCheck, JsonStep};
 use super::graph::{EVERY_TYPE, JsonPart};
 use super::pattern::{JsonPattern, cannot_run};
@@ -62,7 +60,6 @@ impl<'a> JsonCheck<'a> {
         for name in reader.set("required").into_iter().flatten() {
             if writer.set("required").is_some_and(|written| written.contains(name))
                 || reader.has_default_for(name)
-                || mutants::planted!("json-required-needs-no-default")
             {
                 continue;
             }

@@ -9,7 +9,6 @@ use prost_reflect::{
     DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind,
     MessageDescriptor, OneofDescriptor, ServiceDescriptor, Syntax, Value,
 };
-use waymark_node_base::mutants;
 
 use super::field::{ProtobufField, declared_fields, oneof, type_name};
 use super::similar_names::declared_name;
@@ -62,9 +61,6 @@ impl ProtobufScope {
             let is_group = used.contains(message.full_name());
             scope.groups.extend(is_group.then(|| message.full_name().to_owned()));
             scope.waiting.push_back((!is_group && !message.is_map_entry()).then_some(message));
-        }
-        if mutants::planted!("printer-reorders-messages") {
-            scope.waiting.make_contiguous().sort_by_key(Option::is_some);
         }
         scope
     }

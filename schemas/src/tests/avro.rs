@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use waymark_node_base::mutants;
 
 use super::*;
 use crate::SchemaType;
@@ -102,5 +101,4 @@ fn first_change(schemas: u64) -> Option<String> {
 #[test]
 fn decoding_and_encoding_keeps_every_value_of_avro() {
     assert_eq!(first_change(1_000), None);
-    mutants::holds_unless("union-branch-unnamed", || first_change(50).is_none());
 }

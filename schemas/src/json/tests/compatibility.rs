@@ -1,7 +1,5 @@
 //! Each rule of compatibility, with a pair that passes and one that fails.
 
-use waymark_node_base::mutants;
-
 use super::{SIDES, check, parse_with};
 use crate::model::MAX_INCOMPATIBILITIES;
 
@@ -171,10 +169,11 @@ fn a_newly_required_property_needs_a_default() {
     for a in ["{'default':null}", "{'$ref':'#/x'}", "{'$ref':'#','default':{}}"] {
         assert_eq!(check(&with(a), "{CLOSED}"), Ok(Vec::new()));
     }
-    mutants::holds_unless("json-required-needs-no-default", || {
-        let found = check(&with("{}"), "{CLOSED}").unwrap();
-        found.iter().any(|entry| entry.rule == "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL")
-    });
+    let found = check(&with("{}"), "{CLOSED}").unwrap();
+    assert!(
+        found.iter().any(|entry| entry.rule == "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL"),
+        "{found:?}"
+    );
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Text, descriptors, imports and the canonical form.
 
 use prost_reflect::DescriptorPool;
-use waymark_node_base::mutants;
 
 use super::*;
 
@@ -26,12 +25,13 @@ fn both_forms_have_one_canonical_form() {
 #[test]
 fn printed_text_compiles_to_its_descriptor() {
     let texts = [ORDER, LEGACY].map(schema);
-    mutants::holds_unless("printer-reorders-messages", || {
+    assert!(
         texts.iter().all(|written| {
             let again = schema(&super::super::print::print(&written.file));
             again.file.file_descriptor_proto() == written.file.file_descriptor_proto()
-        })
-    });
+        }),
+        "a printed text has another descriptor"
+    );
 }
 
 #[test]
