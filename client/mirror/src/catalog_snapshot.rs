@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use waymark_client::{ErrorCode, StandbyCalls};
-use waymark_node_base::mutants;
 use waymark_proto::v1 as wire;
 use wire::CatalogRowKind as Kind;
 
@@ -87,9 +86,7 @@ impl CatalogSnapshot {
             Some(present) => (present.value != row.value).then_some((RowStep::Change, row)),
         });
         let is_local = |(_, row): &RowDifference<'_>| {
-            row.kind() == Kind::Password
-                && super_users.contains(row.name.as_str())
-                && !mutants::planted!("super-password-copied")
+            row.kind() == Kind::Password && super_users.contains(row.name.as_str())
         };
         gone.chain(new).filter(|step| !is_local(step)).collect()
     }
@@ -165,9 +162,10 @@ mod tests {
             (Right, "old", ""),
         ];
         let standby = snapshot("west", &rows);
-        mutants::holds_unless("super-password-copied", || {
-            standby.steps_to(&main).iter().map(text_of).eq(["removes old", "changes app"])
-        });
+        assert!(
+            standby.steps_to(&main).iter().map(text_of).eq(["removes old", "changes app"]),
+            "only the rows of other users may change"
+        );
     }
 
     #[test]

@@ -55,7 +55,7 @@ fn is_outdated(read: &[SourceTopic], other: &[SourceTopic]) -> bool {
                 || theirs.iter().zip(&ours).any(|(theirs, ours)| theirs > ours)
         })
     };
-    other.iter().any(is_newer) && !mutants::planted!("deposed-leader-trusted")
+    other.iter().any(is_newer)
 }
 
 impl Mirror {
@@ -230,9 +230,7 @@ mod tests {
     #[test]
     fn watermarks_are_read_again_if_any_broker_knows_a_newer_leader_or_partition() {
         let read = [topic("a", &[3, 5])];
-        mutants::holds_unless("deposed-leader-trusted", || {
-            is_outdated(&read, &[topic("a", &[4, 5])])
-        });
+        assert!(is_outdated(&read, &[topic("a", &[4, 5])]), "a newer leader goes unnoticed");
         assert!(
             is_outdated(&read, &[topic("a", &[3, 5, 0])])
                 && is_outdated(&read, &[topic("b", &[0])])

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use waymark_client::ErrorCode;
-use waymark_node_base::mutants;
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;
@@ -41,8 +40,7 @@ impl ErasedBounds {
             };
             !partition_of(topic, at.partition).is_ok_and(has_all)
         };
-        let lacking =
-            self.ends.iter().find(lacks).filter(|_| !mutants::planted!("erasure-before-tombstone"));
+        let lacking = self.ends.iter().find(lacks);
         lacking.map(|(at, _)| format!("{at} lacks the tombstones or the log start from after it"))
     }
 }
@@ -136,7 +134,7 @@ mod tests {
                 .obstacle(&wire::MirrorTopic { partitions: vec![own], ..Default::default() })
                 .is_some()
         };
-        mutants::holds_unless("erasure-before-tombstone", || waits(2, 8, false));
+        assert!(waits(2, 8, false), "the tombstone is still missing");
         assert_eq!(
             [waits(1, 9, false), waits(2, 9, true), waits(2, 9, false)],
             [true, true, false]

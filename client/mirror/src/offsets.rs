@@ -206,11 +206,10 @@ fn offset_import(
     let end = end.max(ours.as_ref().map_or(0, |ours| ours.offset));
     let end = if mutants::planted!("offset-beyond-log") { i64::MAX } else { end };
     let highest = highest_covered(ours.as_ref(), log_start, rules);
-    let skips_unfinished = rules.is_share && mutants::planted!("queue-starts-at-end");
     let wanted = wire::MirroredOffset {
         topic_id: id_of(topic),
         partition: number,
-        offset: if skips_unfinished { end } else { theirs.offset.min(end).min(highest) },
+        offset: theirs.offset.min(end).min(highest),
         metadata: theirs.metadata,
         source_offset: Some(theirs.offset),
         source_has_members: rules.source_has_members,
@@ -297,8 +296,6 @@ mod tests {
     #[test]
     fn a_queue_keeps_its_start_offset() {
         let rules = ImportRules { is_share: true, ..in_pair(Some(40)) };
-        mutants::holds_unless("queue-starts-at-end", || {
-            imported_by(rules, Some(99), 40, None) == Some(40)
-        });
+        assert_eq!(imported_by(rules, Some(99), 40, None), Some(40));
     }
 }

@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 use waymark_proto::v1 as wire;
 
 use crate::batches::{ImportQueue, PendingImport};
@@ -146,7 +145,6 @@ impl PartitionCopy {
 
     fn news(&self) -> (i64, Option<i64>) {
         let highest = self.highest_start.max(self.jumped_to);
-        let highest = if mutants::planted!("start-passes-cut") { i64::MAX } else { highest };
         (
             self.log_start.min(highest),
             self.samples.back().map(|(high_watermark, _)| *high_watermark),
@@ -191,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_log_start_waits_for_the_cut_unless_the_copy_must_jump() {
-        mutants::holds_unless("start-passes-cut", || imported_start(8, 3) == 3);
+        assert_eq!(imported_start(8, 3), 3);
         assert_eq!([imported_start(8, i64::MAX), imported_start(15, 3)], [8, 15]);
     }
 }

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use waymark_client::{AUDIT_TOPIC, GroupFilter};
-use waymark_node_base::mutants;
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;
 
@@ -45,7 +44,7 @@ fn fence_obstacle(changing_topics: i32, unconfirmed_nodes: &[i32]) -> Option<Str
         .then(|| format!("the fence has yet to reach {changing_topics} of the topics"));
     let of_nodes =
         unconfirmed_nodes.first().map(|node| format!("node {node} has yet to confirm the fence"));
-    of_topics.or(of_nodes).filter(|_| !mutants::planted!("fence-not-awaited"))
+    of_topics.or(of_nodes)
 }
 
 /// Says which offset of a group differs. A queue starts at the log start at the earliest.
@@ -223,9 +222,10 @@ mod tests {
 
     #[test]
     fn no_standby_is_promoted_while_a_partition_or_a_node_may_lack_the_fence() {
-        mutants::holds_unless("fence-not-awaited", || {
-            fence_obstacle(1, &[]).is_some() && fence_obstacle(0, &[2]).is_some()
-        });
+        assert!(
+            fence_obstacle(1, &[]).is_some() && fence_obstacle(0, &[2]).is_some(),
+            "a topic or a node lacks the fence"
+        );
         assert_eq!(fence_obstacle(0, &[]), None);
     }
 }

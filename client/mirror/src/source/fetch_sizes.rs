@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use waymark_node_base::mutants;
 
 /// A broker adds the first batch, whatever the limit.
 const LEAST_BYTES: i32 = 1 << 10;
@@ -40,8 +39,7 @@ impl FetchSizes {
     /// has refused all for too long.
     pub(super) fn note_refused(&mut self, address: &str, bytes: i32, now: Instant) -> bool {
         let since = self.0.get(address).and_then(|broker| broker.refused_since).unwrap_or(now);
-        let divisor = if mutants::planted!("throttled-fetch-keeps-its-size") { 1 } else { 4 };
-        let bytes = (bytes / divisor).max(LEAST_BYTES);
+        let bytes = (bytes / 4).max(LEAST_BYTES);
         self.0.insert(address.to_owned(), ThrottledBroker { bytes, refused_since: Some(since) });
         now - since >= LONGEST_REFUSAL
     }
@@ -73,10 +71,8 @@ mod tests {
 
     #[test]
     fn fetches_shrink_until_the_quota_lets_most_of_its_rate_through() {
-        mutants::holds_unless("throttled-fetch-keeps-its-size", || {
-            let (bytes, is_reported) = fetched_under(50_000, 16_000);
-            bytes > 120 * 50_000 / 2 && !is_reported
-        });
+        let (bytes, is_reported) = fetched_under(50_000, 16_000);
+        assert!(bytes > 120 * 50_000 / 2 && !is_reported, "{bytes} bytes, reported: {is_reported}");
     }
 
     #[test]
