@@ -4,7 +4,6 @@
 use std::net::{IpAddr, SocketAddr};
 
 use http::HeaderMap;
-use waymark_node_base::mutants;
 
 /// The networks of the proxies, each as an address of IPv6 and the mask of its prefix.
 #[derive(Debug, Default)]
@@ -39,7 +38,6 @@ impl TrustedProxies {
 
     fn has(&self, address: IpAddr) -> bool {
         self.0.iter().any(|(network, mask)| (network ^ bits(address)) & mask == 0)
-            || mutants::planted!("console-trusts-any-proxy")
     }
 
     /// Returns the nearest address on the way of a request that is no trusted proxy's.
@@ -68,9 +66,7 @@ mod tests {
             headers.insert("x-forwarded-for", forwarded.try_into().unwrap());
             proxies.browser(peer.parse().unwrap(), &headers).to_string()
         };
-        mutants::holds_unless("console-trusts-any-proxy", || {
-            browser("192.0.2.1", "192.0.2.9") == "192.0.2.1"
-        });
+        assert_eq!(browser("192.0.2.1", "192.0.2.9"), "192.0.2.1");
         assert_eq!(browser("::1", "192.0.2.9, 192.0.2.1:5000, 10.1.1.1"), "192.0.2.1");
         assert_eq!(browser("::ffff:10.0.0.1", "192.0.2.9, <b>"), "10.0.0.1");
         for wrong in ["10.0.0.0/33", "proxy.example", "10.0.0.0/"] {

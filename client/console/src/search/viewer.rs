@@ -6,7 +6,6 @@ use waymark_client::ConsumerRecord;
 use waymark_client::cli::reading::{
     Conversion, MapEntryCounting, RecordDecoder, ShownAs, ShownPart, ShownRecord,
 };
-use waymark_node_base::mutants;
 
 use crate::mask::{Mask, Masked};
 use crate::response::ApiResult;
@@ -59,9 +58,6 @@ fn hide(record: &mut ShownRecord, mask: &Mask) {
 }
 
 fn hide_part(part: &mut ShownPart, mask: &Mask) {
-    if part.schema().is_some() && mutants::planted!("mask-before-decode") {
-        return;
-    }
     if let Some(with_times) = &mut part.with_times {
         hide_part(with_times, mask);
     }
@@ -113,14 +109,12 @@ mod tests {
 
     #[test]
     fn no_page_column_or_export_has_a_masked_field_of_a_decoded_record() {
-        mutants::holds_unless("mask-before-decode", || {
-            let record = decoded(r#"{"payer":{"iban":"DE02"},"id":7}"#);
-            let columns = ["payer.iban", "payer", "*", "header.note"].map(RecordField::new);
-            let page = view::record(&record, false, WHOLE, &columns).to_string();
-            let line = serde_json::to_string(&JsonRecord::from(&record)).unwrap();
-            assert!(line.contains(r#""id":7"#) && !page.contains("stored"), "{line} {page}");
-            !page.contains("DE02") && !line.contains("DE02")
-        });
+        let record = decoded(r#"{"payer":{"iban":"DE02"},"id":7}"#);
+        let columns = ["payer.iban", "payer", "*", "header.note"].map(RecordField::new);
+        let page = view::record(&record, false, WHOLE, &columns).to_string();
+        let line = serde_json::to_string(&JsonRecord::from(&record)).unwrap();
+        assert!(line.contains(r#""id":7"#) && !page.contains("stored"), "{line} {page}");
+        assert!(!page.contains("DE02") && !line.contains("DE02"), "a masked value shows");
     }
 
     #[test]
@@ -138,7 +132,7 @@ mod tests {
         ] {
             let condition: Condition = text.parse().unwrap();
             let results = |all: [ShownRecord; 2]| all.map(|record| condition.holds(&record));
-            mutants::holds_unless("mask-before-decode", || results(records()) == results(others()));
+            assert_eq!(results(records()), results(others()), "{text}");
         }
     }
 

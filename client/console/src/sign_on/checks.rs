@@ -2,7 +2,6 @@
 
 use http::{HeaderMap, Uri};
 use waymark_client::oidc::{OidcError, OidcSettings, is_protected_url, unverified_claims};
-use waymark_node_base::mutants;
 
 use super::SignOnRequest;
 use super::cookies::PendingLogin;
@@ -20,7 +19,7 @@ pub(super) fn check_redirect(
     let parsed = url.parse::<Uri>().ok().filter(|parsed| parsed.query().is_none());
     let authority = parsed.as_ref().and_then(Uri::authority);
     let is_own = authority.is_some_and(|own| is_own_authority(own.as_str(), headers, options));
-    if !is_own && !mutants::planted!("sign-on-redirects-anywhere") {
+    if !is_own {
         let why = "a sign-on returns only to this console's own page";
         let refusal = ApiError::forbidden("FOREIGN_REDIRECT", why);
         return Err(refusal.advising("Behind a proxy, add the proxy's name to console.hosts."));
@@ -36,10 +35,8 @@ pub(super) fn check_callback(
     pending: &PendingLogin,
     settings: &OidcSettings,
 ) -> ApiResult<()> {
-    let is_awaited =
-        is_same(&pending.state, &answer.state) || mutants::planted!("sign-on-ignores-state");
-    let is_of_issuer = answer.iss.as_ref().is_none_or(|issuer| *issuer == settings.issuer)
-        || mutants::planted!("sign-on-takes-any-issuer");
+    let is_awaited = is_same(&pending.state, &answer.state);
+    let is_of_issuer = answer.iss.as_ref().is_none_or(|issuer| *issuer == settings.issuer);
     let why = match &answer.error {
         _ if !is_awaited => "its state is not that of the last sign-on in this browser",
         _ if !is_of_issuer => "it comes from another issuer",
@@ -68,9 +65,9 @@ pub(super) fn check_id_token(
         "the provider gave none that can be read: allow the scope openid for the client"
     } else if claims["iss"] != *settings.issuer {
         "it comes from another issuer"
-    } else if !is_ours && !mutants::planted!("sign-on-takes-any-audience") {
+    } else if !is_ours {
         "its audience is another client"
-    } else if !has_nonce && !mutants::planted!("sign-on-ignores-nonce") {
+    } else if !has_nonce {
         "its nonce is not that of this sign-on: sign in again"
     } else if claims["exp"].as_f64().is_none_or(|seconds| seconds * 1_000.0 <= now_ms as f64) {
         "it has expired: set the clocks of the provider and the console"
@@ -86,7 +83,6 @@ mod tests {
     use base64::engine::general_purpose::URL_SAFE_NO_PAD;
     use http::header::HOST;
     use serde_json::{Value, json};
-    use waymark_node_base::mutants::holds_unless;
 
     use super::*;
 
@@ -120,7 +116,7 @@ mod tests {
             "//other.example/",
             "",
         ] {
-            holds_unless("sign-on-redirects-anywhere", || why(url).contains("own page"));
+            assert!(why(url).contains("own page"), "{url}");
         }
     }
 
@@ -131,10 +127,10 @@ mod tests {
         };
         assert_eq!(why(json!({ "state": "s", "code": "c", "iss": "https://id.example" })), "");
         for answer in [json!({ "code": "c" }), json!({ "state": "t", "error": "call us" })] {
-            holds_unless("sign-on-ignores-state", || why(answer.clone()).contains("its state"));
+            assert!(why(answer.clone()).contains("its state"), "{answer}");
         }
         let foreign = json!({ "state": "s", "code": "c", "iss": "https://other.example" });
-        holds_unless("sign-on-takes-any-issuer", || why(foreign.clone()).contains("issuer"));
+        assert!(why(foreign).contains("issuer"), "another issuer is accepted");
         assert!(why(json!({ "state": "s", "error": "access_denied" })).contains("access_denied"));
         assert!(why(json!({ "state": "s" })).contains("no code"));
     }
@@ -150,11 +146,10 @@ mod tests {
         };
         assert_eq!(why("aud", json!(["other", "console"])), "");
         for nonce in [json!("m"), Value::Null] {
-            holds_unless("sign-on-ignores-nonce", || why("nonce", nonce.clone()).contains("nonce"));
+            assert!(why("nonce", nonce.clone()).contains("nonce"), "{nonce}");
         }
         for claim in ["aud", "azp"] {
-            let is_refused = || why(claim, json!("other")).contains("audience");
-            holds_unless("sign-on-takes-any-audience", is_refused);
+            assert!(why(claim, json!("other")).contains("audience"), "{claim}");
         }
         assert!(why("iss", json!("https://other.example")).contains("issuer"));
         assert!(why("exp", json!(1)).contains("expired"));
