@@ -7,6 +7,7 @@ mod dependencies;
 mod layers;
 mod links;
 mod names;
+mod planted_bugs;
 mod requests;
 mod shape;
 mod source;
@@ -87,8 +88,8 @@ fn one_type_builds_every_suggested_command_that_holds_a_value() {
 }
 
 #[test]
-fn every_planted_bug_is_named_by_a_test() {
-    report(&words::check_mutants(&rust_files()));
+fn every_planted_bug_proves_a_checker() {
+    report(&planted_bugs::check(&rust_files()));
 }
 
 #[test]

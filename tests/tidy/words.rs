@@ -1,8 +1,6 @@
 //! Bans leftovers, panicking shortcuts, prints, capitalized log lines, and numbers of issues. The
 //! banned words are concatenated from halves, so that this file passes its own rules.
 
-use std::collections::BTreeSet;
-
 use waymark_node_base::coverage_marks::{
     STATES, STATES_AFTER_DAMAGE, STATES_OF_COMPACTION, STATES_OF_ELASTICITY, STATES_OF_REFERENCES,
     STATES_OF_TIERING, STATES_OF_TRANSACTIONS,
@@ -97,30 +95,6 @@ fn loud_log_lines(file: &RustFile) -> Vec<Finding> {
         if text.starts_with(|c: char| c.is_ascii_uppercase()) || text.ends_with('.') {
             let cure = format!("log line {text:?}: lower case, no full stop, values as fields");
             findings.push(file.finding(*at, cure));
-        }
-    }
-    findings
-}
-
-/// A planted bug that no test names is never caught.
-pub(crate) fn check_mutants(files: &[RustFile]) -> Vec<Finding> {
-    let tested: BTreeSet<&str> = files
-        .iter()
-        .flat_map(|file| file.strings.iter().map(move |string| (file, string)))
-        .filter(|(file, (at, _))| file.path().starts_with("tests/") || file.is_test(*at))
-        .map(|(_, (_, text))| text.as_str())
-        .collect();
-    let mut findings = Vec::new();
-    for file in files.iter().filter(|file| file.is_product()) {
-        for offset in file.words("mutants::planted").filter(|offset| !file.is_test(*offset)) {
-            let planted = file.strings.iter().find(|(at, _)| *at > offset);
-            let Some((_, name)) = planted else { continue };
-            if !tested.contains(name.as_str()) {
-                let cure = format!(
-                    "planted bug {name:?} is named by no test: plant it in one that must catch it"
-                );
-                findings.push(file.finding(offset, cure));
-            }
         }
     }
     findings
@@ -239,15 +213,6 @@ mod tests {
         assert_eq!(code("node/src/a.rs", "info!(shard = 1, \"became leader\")"), 0);
         assert_eq!(code("node/src/a.rs", "info!(shard = 1, \"Became leader\")"), 1);
         assert_eq!(code("node/src/a.rs", "tracing::warn!(\"became leader.\")"), 1);
-    }
-
-    #[test]
-    fn a_planted_bug_without_a_test_is_found() {
-        let product = RustFile::new("node/src/a.rs", "if mutants::planted!(\"x-y\") {}");
-        assert_eq!(check_mutants(&[product]).len(), 1);
-        let product = RustFile::new("node/src/a.rs", "if mutants::planted!(\"x-y\") {}");
-        let test = RustFile::new("tests/tests/a.rs", "plant(\"x-y\")");
-        assert_eq!(check_mutants(&[product, test]).len(), 0);
     }
 
     #[test]
