@@ -89,6 +89,12 @@ fn commits_of_a_member_never_go_back(sequences: Vec<i64>) -> TestCaseResult {
     Ok(())
 }
 
+/// Scales a test's own number of cases by the factor that `PROPTEST_CASES` applies to all others.
+pub(crate) fn scaled_cases(usual: u32) -> u32 {
+    const USUAL_CASES: u32 = 256;
+    usual.saturating_mul(Config::default().cases).div_ceil(USUAL_CASES)
+}
+
 fn runner() -> TestRunner {
     TestRunner::new(Config { failure_persistence: None, ..Config::default() })
 }
@@ -195,8 +201,11 @@ proptest! {
             let has_batches =
                 matches!(command, Command::Produce(_) | Command::Mirror(MirrorEntry::Import(_)));
             for effect in &mut read.effects {
-                if let Effect::Append(batch) = effect {
-                    prop_assert_eq!(batch.payload_at.take().is_some(), has_batches, "a marker is no part of its entry");
+                // Only the replica that decodes the entry can know where a batch lies in it.
+                match effect {
+                    Effect::Append(batch) => prop_assert_eq!(batch.payload_at.take().is_some(), has_batches, "a marker is no part of its entry"),
+                    Effect::Copied(batch) => prop_assert!(batch.payload_at.take().is_some(), "a copied batch is part of its entry"),
+                    _ => {}
                 }
             }
             prop_assert_eq!(first.apply(at, command), read);

@@ -95,8 +95,11 @@ fn any_acl() -> impl Strategy<Value = Acl> {
 
 fn no_sequence_reaches_outside() -> bool {
     let calls = vec((vec(any_acl(), 0..3), vec(any_acl(), 0..2)), 1..30);
-    let config =
-        Config { failure_persistence: None, max_shrink_iters: 0, ..Config::with_cases(500) };
+    let config = Config {
+        failure_persistence: None,
+        max_shrink_iters: 0,
+        ..Config::with_cases(crate::tests::scaled_cases(500))
+    };
     let outcome = TestRunner::new(config).run(&(any::<bool>(), calls), |(has_exception, calls)| {
         let mut state = with_an_owner(has_exception);
         let before = foreign_decisions(&state, has_exception);

@@ -475,7 +475,8 @@ fn lives() -> impl Strategy<Value = Vec<GroupStep>> {
 }
 
 fn runner() -> TestRunner {
-    TestRunner::new(Config { failure_persistence: None, cases: 400, ..Config::default() })
+    let cases = crate::tests::scaled_cases(400);
+    TestRunner::new(Config { failure_persistence: None, cases, ..Config::default() })
 }
 
 #[test]

@@ -126,6 +126,7 @@ fn small() -> impl Strategy<Value = GroupUnderTest> {
 }
 
 fn runner(cases: u32) -> TestRunner {
+    let cases = crate::tests::scaled_cases(cases);
     TestRunner::new(Config { cases, failure_persistence: None, ..Config::default() })
 }
 
