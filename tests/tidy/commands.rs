@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     fn found(code: &str) -> usize {
-        check(&RustFile::new("client/src/a.rs", code)).len()
+        check(&RustFile::new("client/core/src/a.rs", code)).len()
     }
 
     #[test]

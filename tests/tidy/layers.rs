@@ -322,12 +322,12 @@ mod tests {
     fn files_that_use_each_other_are_found() {
         let circles = |last: &str| {
             let files = [
-                RustFile::new("client/src/a/mod.rs", "use b::B;"),
-                RustFile::new("client/src/a/b.rs", "use super::{A, c};"),
-                RustFile::new("client/src/a/c.rs", "use crate::d::D;"),
-                RustFile::new("client/src/d.rs", last),
+                RustFile::new("client/core/src/a/mod.rs", "use b::B;"),
+                RustFile::new("client/core/src/a/b.rs", "use super::{A, c};"),
+                RustFile::new("client/core/src/a/c.rs", "use crate::d::D;"),
+                RustFile::new("client/core/src/d.rs", last),
             ];
-            check_circles(&files, "client/src/").len()
+            check_circles(&files, "client/core/src/").len()
         };
         assert_eq!(circles("use crate::a::A;"), 0);
         assert_eq!(circles("use crate::a::b::B;"), 3);
@@ -346,9 +346,9 @@ mod tests {
         assert_eq!(findings("node/broker/src/a.rs", "use openraft::Raft;"), 1);
         assert_eq!(findings("node/consensus/src/a.rs", "let db = sled::open();"), 1);
         assert_eq!(findings("node/server/src/a.rs", "std::fs::read(a);"), 1);
-        assert_eq!(findings("client/src/cli/a.rs", "std::fs::read(a);"), 0);
+        assert_eq!(findings("client/cli/src/a.rs", "std::fs::read(a);"), 0);
         assert_eq!(findings("client/examples/a.rs", "std::fs::read(a);"), 0);
-        assert_eq!(findings("client/src/producer.rs", "tokio::fs::read(a);"), 1);
+        assert_eq!(findings("client/core/src/producer.rs", "tokio::fs::read(a);"), 1);
     }
 
     #[test]

@@ -37,7 +37,8 @@ fn folders_of_consensus_use_only_what_is_to_their_right() {
 #[test]
 fn files_use_one_another_in_one_direction() {
     let files = rust_files();
-    let roots = ["client/src/", "node/consensus/src/", "node/broker/src/groups/"];
+    let roots =
+        ["client/core/src/", "client/cli/src/", "node/consensus/src/", "node/broker/src/groups/"];
     report(&roots.map(|root| layers::check_circles(&files, root)).concat());
 }
 

@@ -81,10 +81,11 @@ impl RustFile {
 
     /// Returns whether this is command-line code, which may print and read the user's files.
     pub(crate) fn is_command_line(&self) -> bool {
-        let folders = ["client/src/cli/", "client/examples/", "node/src/commands/"];
-        folders.iter().any(|dir| self.path().starts_with(dir))
-            || ["client/src/cli.rs", "node/src/main.rs", "node/src/commands.rs"]
-                .contains(&self.path())
+        let folders = ["client/cli/src/", "client/examples/", "node/src/commands/"];
+        let shared_with_console = ["client/cli/src/oidc/", "client/cli/src/json.rs"];
+        let is_in = |paths: &[&str]| paths.iter().any(|path| self.path().starts_with(path));
+        (is_in(&folders) && !is_in(&shared_with_console))
+            || ["node/src/main.rs", "node/src/commands.rs"].contains(&self.path())
     }
 
     /// Returns the offsets of this identifier in the code, as a whole word.

@@ -186,7 +186,8 @@ mod tests {
 
     #[test]
     fn a_client_that_takes_small_answers_only_is_found() {
-        let answers = |text: &str| check_answers(&RustFile::new("client/src/a.rs", text)).len();
+        let answers =
+            |text: &str| check_answers(&RustFile::new("client/core/src/a.rs", text)).len();
         assert_eq!(answers("let a = AServiceClient::new(b);"), 1);
         assert_eq!(answers("let a = AServiceClient::new(b).max_decoding_message_size(C);"), 0);
         let small = |path| check_answers(&RustFile::new(path, "AServiceClient::new(b);")).len();
@@ -205,7 +206,7 @@ mod tests {
     #[test]
     fn only_the_command_line_prints() {
         assert_eq!(code("node/broker/src/a.rs", "println!(\"a\")"), 1);
-        assert_eq!(code("client/src/cli/a.rs", "println!(\"a\")"), 0);
+        assert_eq!(code("client/cli/src/a.rs", "println!(\"a\")"), 0);
     }
 
     #[test]

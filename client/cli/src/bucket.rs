@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use waymark_client_core::internal::words::{rfc3339, span};
+use waymark_client_core::internal::{bucket_step_text, now_ms};
+use waymark_client_core::{Admin, BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket};
 
 use super::Context;
 use super::bucket_repair::{self, RepairArguments};
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{listed, or_dash, printable, rendered, table};
-use crate::admin::words::{rfc3339, span};
-use crate::admin::{Admin, BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -66,7 +67,7 @@ pub(super) async fn run(
         return Ok(Exit::Done);
     }
     let output = judged(admin.check_bucket().await?);
-    context.out.either(&output, |output| check_text(output, admin.now_ms()))?;
+    context.out.either(&output, |output| check_text(output, now_ms(admin)))?;
     Ok(if output.usable { Exit::Done } else { Exit::Different })
 }
 
@@ -87,16 +88,7 @@ fn claim_text(output: &ClaimOutput) -> String {
 }
 
 fn fault_text(fault: &FailedStep) -> String {
-    let step = match fault.step {
-        BucketStep::Write => "a write",
-        BucketStep::Read => "a read",
-        BucketStep::ReadRange => "a read of a range",
-        BucketStep::ConditionalWrite => "a conditional write",
-        BucketStep::List => "a listing",
-        BucketStep::Delete => "a deletion",
-        BucketStep::Other => "a request",
-    };
-    format!("{step} fails: {}", fault.message)
+    format!("{} fails: {}", bucket_step_text(fault.step), fault.message)
 }
 
 fn stops_tiering(fault: &FailedStep) -> bool {
@@ -129,8 +121,9 @@ fn problems_of(node: &NodeBucket) -> Vec<String> {
 }
 
 fn judged(check: BucketCheck) -> CheckOutput {
-    let BucketCheck { cluster_id, claim_number, nodes, backups, backups_error, old_versions } =
-        check;
+    let BucketCheck {
+        cluster_id, claim_number, nodes, backups, backups_error, old_versions, ..
+    } = check;
     let mut problems = by_message(&nodes, problems_of);
     let mut notes = by_message(&nodes, |node| {
         node.faults.iter().filter(|fault| !stops_tiering(fault)).map(fault_text).collect()
@@ -198,25 +191,19 @@ fn check_text(output: &CheckOutput, now_ms: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use waymark_proto::ids::ClusterId;
+    use waymark_client_core::internal::fixtures::{bucket_check, failed_step};
 
     use super::*;
 
     /// Judges three nodes, of which the last two fail in this step.
     fn failing_in(step: BucketStep) -> CheckOutput {
         let node = |node_id: i32| {
-            let fault = FailedStep { step, message: "denied\n".to_owned() };
-            let faults = Vec::from_iter((node_id > 1).then_some(fault));
-            NodeBucket { node_id, faults, ..NodeBucket::default() }
+            let mut node = NodeBucket::default();
+            node.node_id = node_id;
+            node.faults.extend((node_id > 1).then(|| failed_step(step, "denied\n")));
+            node
         };
-        judged(BucketCheck {
-            cluster_id: ClusterId([1; 16]),
-            claim_number: Some(3),
-            nodes: (1..=3).map(node).collect(),
-            backups: Vec::new(),
-            backups_error: None,
-            old_versions: None,
-        })
+        judged(bucket_check((1..=3).map(node).collect()))
     }
 
     #[test]

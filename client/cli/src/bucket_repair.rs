@@ -4,12 +4,12 @@ use std::ops::Range;
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::Admin;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::offloaded::offsets_text;
 use super::output::printable;
-use crate::admin::Admin;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use tokio::time::Instant;
+use waymark_client_core::{Admin, Error, ErrorCode, Health, LeaderTransfer, TopicPartition};
 use waymark_proto::printable::printable;
 
 use super::Context;
@@ -18,9 +19,6 @@ use super::nodes::{self, NodeCommand};
 use super::output::or_dash;
 use super::upgrade::{self, UpgradeArguments};
 use super::verify::{self, VerifyArguments};
-use crate::admin::{Admin, Health, LeaderTransfer};
-use crate::error::{Error, ErrorCode};
-use crate::record::TopicPartition;
 
 /// The polling interval while waiting for the cluster to become healthy.
 const ASK_AGAIN: Duration = Duration::from_millis(200);

@@ -4,11 +4,11 @@ use std::fmt;
 use std::io;
 use std::process::ExitCode;
 
+use waymark_client_core::{Error, ErrorCode};
 use waymark_proto::printable::{printable, printable_lines};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::reading::EncoderError;
-use crate::error::{Error, ErrorCode};
 
 const BOOTSTRAP_ADVICE: &str = "; is the cluster running, and is --bootstrap HOST:PORT right?";
 

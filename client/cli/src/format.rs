@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 use serde_json::value::RawValue;
+use waymark_client_core::ConsumerRecord;
 
 use super::reading::{Branches, ShownAs, ShownPart, ShownRecord, hex};
-use crate::record::ConsumerRecord;
 
 /// The help text for the tokens.
 pub(super) const TOKENS: &str = "%t topic, %p partition, %o offset, %T time in Unix ms, %k key, %v or %s value, %K and %S their lengths (-1: absent), %h headers as a=b,c=d, %% percent; \\n \\t \\r \\0 \\\\ \\xHH as in C";
@@ -304,9 +304,9 @@ fn readable(bytes: Option<&[u8]>) -> (Option<&str>, Option<String>) {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use waymark_client_core::Header;
 
     use super::*;
-    use crate::record::Header;
 
     fn record() -> ConsumerRecord {
         ConsumerRecord {

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use waymark_client_core::{Client, ClientConfig, ConsumerConfig, ProducerConfig};
 use waymark_proto::transport::Dial;
 
 use super::exit::Failure;
 use super::login::ClientSettings;
-use crate::client::Client;
-use crate::config::{ClientConfig, ConsumerConfig, ProducerConfig};
 
 /// The address of the first node of `waymark dev`.
 pub const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:7001";
@@ -123,7 +122,7 @@ impl GlobalOptions {
     }
 }
 
-fn unusable(error: &crate::config::ConfigError) -> Failure {
+fn unusable(error: &waymark_client_core::config::ConfigError) -> Failure {
     Failure::unusable(format!("setting {error}"))
 }
 

@@ -2,12 +2,12 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::internal::words::rfc3339;
+use waymark_client_core::{Admin, HistoryEntry};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{rendered, table};
-use crate::admin::words::rfc3339;
-use crate::admin::{Admin, HistoryEntry};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -39,7 +39,7 @@ pub(super) async fn run(
 /// `before` is the number of the last change that is kept but not shown, or 0.
 fn history_text(changes: &[HistoryEntry], mut before: i64) -> String {
     let mut rows = table(["time", "principal", "client", "address", "change"]);
-    for HistoryEntry { sequence, time_ms, principal, client_id, address, change } in changes {
+    for HistoryEntry { sequence, time_ms, principal, client_id, address, change, .. } in changes {
         let dropped = sequence.saturating_sub(before).saturating_sub(1);
         if dropped > 0 {
             let gap = format!("gap: the full history has dropped {dropped} of its changes");
@@ -53,18 +53,13 @@ fn history_text(changes: &[HistoryEntry], mut before: i64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use waymark_client_core::internal::fixtures::history_entry;
+
     use super::*;
 
     #[test]
     fn dropped_changes_show_as_gaps_and_those_beyond_the_limit_do_not() {
-        let changes = [3, 4, 10].map(|sequence| HistoryEntry {
-            sequence,
-            time_ms: 0,
-            principal: String::new(),
-            client_id: String::new(),
-            address: String::new(),
-            change: String::new(),
-        });
+        let changes = [3, 4, 10].map(history_entry);
         let text = history_text(&changes, 0);
         assert!(text.contains("dropped 2 ") && text.contains("dropped 5 "), "{text}");
         assert_eq!(history_text(&changes, 2).matches("gap").count(), 1);

@@ -8,6 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ArgMatches;
+use waymark_client_core::Client;
+use waymark_client_core::internal::words::span;
+use waymark_client_core::internal::{dial_for_any_protocol, read_tls, security_among};
 use waymark_proto::http_client::{HttpDialer, ProxySettings};
 use waymark_proto::transport::{Dial, TcpDial};
 
@@ -16,9 +19,6 @@ use super::output::{rendered, table};
 use super::{
     Exit, Failure, GlobalOptions, OutputFormat, profile, run_to_end, size_arg, topic_setting,
 };
-use crate::admin::words::span;
-use crate::client::Client;
-use crate::config::{dial_for_any_protocol, read_tls, security_among};
 
 /// The environment of a subcommand that the binary implements.
 #[derive(Debug)]

@@ -1,10 +1,11 @@
 //! The JSON that both the commands and the console give. Unknown is null, never zero.
 
 use serde::Serialize;
-
-use crate::admin::words::millis;
-use crate::admin::{GroupLag, OffsetChange, PartitionLag, TransactionDescription};
-use crate::{JobOutcomes, ShareCounts, ShareGroupLag};
+use waymark_client_core::internal::words::millis;
+use waymark_client_core::{
+    GroupLag, JobOutcomes, OffsetChange, PartitionLag, ShareCounts, ShareGroupLag,
+    TransactionDescription,
+};
 
 /// The unfinished records of a share group, and what became of the others.
 #[derive(Debug, Serialize)]

@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
+use waymark_client_core::internal::dial_for_any_protocol;
+use waymark_client_core::{Client, ClientConfig};
 use waymark_proto::transport::Dial;
 
 use super::exit::{Exit, Failure};
-use crate::client::Client;
-use crate::config::{ClientConfig, dial_for_any_protocol};
 
 /// A node has answered long before this, so a command that works sends no probe.
 const PROBE_AFTER: Duration = Duration::from_secs(1);

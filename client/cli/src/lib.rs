@@ -1,5 +1,5 @@
 //! The client commands of the `waymark` binary, and their single entry point for the binary and for
-//! tests. Built only with the `cli` feature. Reaches a cluster only through the crate's public API.
+//! tests. `waymark-client` re-exports them as `cli`, with its feature of that name.
 //!
 //! - a file (or folder) per family of commands: `topic`, `produce`, `consume`, `offsets`, `group`,
 //!   `cluster`, `nodes`, `bench`, `access`, `transaction`, `login`
@@ -7,6 +7,7 @@
 //! - `exit` defines exit codes, `input` is the only reader of files, `output` the only writer to
 //!   standard output
 //! - `reading` decodes, encodes and tests records, also for the console
+//! - `json` and `oidc` are shared with the console too
 //! - `signals` handles termination signals, `reach` warns about unreachable nodes
 //! - `format`, `moment`, `offset_arg`, `measure`: record formats, times, log positions, statistics
 
@@ -34,6 +35,8 @@ mod group;
 mod history;
 mod host;
 mod input;
+#[doc(hidden)]
+pub mod json;
 mod kafka_port;
 mod login;
 mod measure;
@@ -42,6 +45,8 @@ mod nodes;
 mod offloaded;
 mod offset_arg;
 mod offsets;
+#[doc(hidden)]
+pub mod oidc;
 mod output;
 mod produce;
 mod profile;

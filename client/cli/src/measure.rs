@@ -76,7 +76,7 @@ struct ProduceCounts {
     bytes: u64,
     failed: u64,
     /// The line number and error of the earliest failed record.
-    first_failure: Option<(u64, crate::Error)>,
+    first_failure: Option<(u64, waymark_client_core::Error)>,
     latencies: Latencies,
 }
 
@@ -113,7 +113,7 @@ impl ProduceTally {
         counts.latencies.add(latency);
     }
 
-    pub(super) fn failed(&self, line: u64, error: crate::Error) {
+    pub(super) fn failed(&self, line: u64, error: waymark_client_core::Error) {
         let mut counts = self.counts.lock();
         counts.failed += 1;
         if counts.first_failure.as_ref().is_none_or(|(first, _)| line < *first) {
@@ -127,7 +127,7 @@ impl ProduceTally {
         self.any_failed.cancelled().await;
     }
 
-    pub(super) fn first_failure(&self) -> Option<(u64, crate::Error)> {
+    pub(super) fn first_failure(&self) -> Option<(u64, waymark_client_core::Error)> {
         self.counts.lock().first_failure.clone()
     }
 
@@ -196,18 +196,18 @@ mod tests {
     #[test]
     fn the_earliest_line_that_failed_is_the_one_to_tell() {
         let tally = ProduceTally::default();
-        tally.failed(7, crate::Error::BufferFull);
-        tally.failed(3, crate::Error::NoGroup);
-        tally.failed(9, crate::Error::BufferFull);
+        tally.failed(7, waymark_client_core::Error::BufferFull);
+        tally.failed(3, waymark_client_core::Error::NoGroup);
+        tally.failed(9, waymark_client_core::Error::BufferFull);
         let (line, error) = tally.first_failure().unwrap();
-        assert_eq!((line, matches!(error, crate::Error::NoGroup)), (3, true));
+        assert_eq!((line, matches!(error, waymark_client_core::Error::NoGroup)), (3, true));
     }
 
     #[test]
     fn a_summary_says_what_was_not_acknowledged() {
         let tally = ProduceTally::default();
         tally.acknowledged(1_000_000, Duration::from_millis(2));
-        tally.failed(2, crate::Error::BufferFull);
+        tally.failed(2, waymark_client_core::Error::BufferFull);
         let text = tally.summary(Duration::from_secs(2), false).text();
         assert!(text.contains("1 records acknowledged, 1 NOT acknowledged"), "{text}");
         assert!(text.contains("0.5 MB/s"), "{text}");
@@ -218,7 +218,7 @@ mod tests {
         let tally = ProduceTally::default();
         tally.acknowledged(1, Duration::ZERO);
         assert!(tokio::time::timeout(Duration::ZERO, tally.until_failure()).await.is_err());
-        tally.failed(2, crate::Error::BufferFull);
+        tally.failed(2, waymark_client_core::Error::BufferFull);
         assert!(tokio::time::timeout(Duration::ZERO, tally.until_failure()).await.is_ok());
     }
 }

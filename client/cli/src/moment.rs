@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Local, LocalResult, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
 use regex::Regex;
-
-use crate::admin::words::rfc3339;
+use waymark_client_core::internal::words::rfc3339;
 
 /// The help text for a time argument.
 pub(super) const MOMENTS: &str = "RFC 3339, local time without a zone, a date such as 20260131, Unix seconds or ms, or a duration ago such as 90m";

@@ -9,11 +9,9 @@ use indicatif::{HumanBytes, ProgressBar, ProgressFinish, ProgressStyle};
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::time::Instant;
+use waymark_client_core::{Admin, ErrorCode, OffloadedDamage, Result, TopicPartition};
 
 use super::output::printable;
-use crate::admin::{Admin, OffloadedDamage};
-use crate::error::{ErrorCode, Result};
-use crate::record::TopicPartition;
 
 /// The topics that are described, or the partitions that are read, at a time.
 const AT_ONCE: usize = 4;
@@ -117,7 +115,9 @@ pub(super) async fn verify(
                 true => reads.then(|| "a node's program is too old: upgrade all nodes".to_owned()),
                 false => Some(error.to_string()),
             };
-            OffloadedDamage { unreadable: Vec::new(), doubt }
+            let mut damage = OffloadedDamage::default();
+            damage.doubt = doubt;
+            damage
         });
         OffloadedVerdict {
             topic: at.topic.to_string(),

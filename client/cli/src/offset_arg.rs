@@ -3,9 +3,9 @@
 
 use std::str::FromStr;
 
+use waymark_client_core::{OffsetSpec, StartAt};
+
 use super::moment::Moment;
-use crate::consumer::StartAt;
-use crate::record::OffsetSpec;
 
 /// The help text for a position.
 pub(super) const OFFSET_FORMS: &str = "beginning, end, committed, N or offset:N, time:T where T is RFC 3339, local time without a zone, a date, Unix seconds or ms, or a duration ago such as 90m; time: is optional unless T is a number";

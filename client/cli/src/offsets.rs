@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use waymark_client_core::internal::words::rfc3339;
+use waymark_client_core::{Admin, Client, GroupOffset, OffsetSpec, PartitionLag, TopicPartition};
 
 use super::Context;
 use super::consume::partition_count;
@@ -12,10 +14,6 @@ use super::exit::{EXIT_CODES, Exit, Failure};
 use super::moment::{MOMENTS, Moment};
 use super::offset_arg::{OFFSET_FORMS, OffsetArg};
 use super::output::{or_dash, printable, rendered, table};
-use crate::admin::words::rfc3339;
-use crate::admin::{Admin, PartitionLag};
-use crate::client::Client;
-use crate::record::{GroupOffset, OffsetSpec, TopicPartition};
 
 /// The commands about offsets.
 #[derive(Debug, Clone, Subcommand)]

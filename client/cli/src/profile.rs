@@ -6,12 +6,13 @@ use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches};
+use waymark_client_core::config::{CONSUMER_KEYS, PRODUCER_KEYS};
+use waymark_client_core::internal::{is_known, is_path};
 use waymark_proto::local_path::url_refusal;
 
 use super::exit::Failure;
 use super::global::GlobalOptions;
 use super::input::read_text_file;
-use crate::config::{CONSUMER_KEYS, PRODUCER_KEYS, is_known, is_path};
 
 const PROFILE: &str = "profile";
 const PASSWORD: &str = "sasl.password";

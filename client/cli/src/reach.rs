@@ -6,10 +6,9 @@ use std::mem::discriminant;
 use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
+use waymark_client_core::{Client, Delay, Producer};
 
 use super::exit::{Exit, Failure};
-use crate::client::Client;
-use crate::producer::{Delay, Producer};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RELAY_ADVICE: &str = ". If you reach the cluster through one forwarded port, add --relay";

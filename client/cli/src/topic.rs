@@ -4,6 +4,7 @@
 use clap::{Args, Subcommand};
 use regex::Regex;
 use serde::Serialize;
+use waymark_client_core::{Admin, ConfigChange, ErrorCode};
 
 use super::Context;
 use super::access::note_leftovers;
@@ -15,9 +16,8 @@ use super::topic_delete_records::{DeleteRecordsArguments, delete_records};
 use super::topic_describe::{DescribeArguments, describe};
 use super::topic_erase::{EraseArguments, erase};
 use super::topic_file;
+use super::topic_file::TopicTemplate;
 use super::topic_setting::{self, warn_of_message_limit};
-use crate::admin::{Admin, ConfigChange, NewTopic};
-use crate::error::ErrorCode;
 
 /// The commands about topics.
 #[derive(Debug, Clone, Subcommand)]
@@ -140,17 +140,17 @@ async fn create(
 ) -> Result<Exit, Failure> {
     let mut template = match &arguments.from_file {
         Some(path) => topic_file::read(path).await?,
-        None => NewTopic::default(),
+        None => TopicTemplate::default(),
     };
     template.partitions = arguments.partitions.or(template.partitions);
     template.replication = arguments.replication_factor.or(template.replication);
     template.configs.extend(arguments.config);
-    let new = |name: &String| NewTopic { name: name.clone(), ..template.clone() };
+    let new = |name: &String| template.named(name);
     let outcomes = admin.create_topics(arguments.topics.iter().map(new)).await?;
     let mut first_failure = None;
     for (topic, outcome) in arguments.topics.into_iter().zip(outcomes) {
         if outcome.is_ok() && arguments.from_file.is_some() {
-            topic_file::restore_notes(&new(&topic)).iter().for_each(|note| print_note!("{note}"));
+            template.restore_notes(&topic).iter().for_each(|note| print_note!("{note}"));
         }
         let reported = match outcome {
             Ok(id) => TopicOutcome { topic, changed: true, topic_id: Some(id.to_string()) },

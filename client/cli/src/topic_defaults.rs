@@ -2,12 +2,12 @@
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
+use waymark_client_core::{Admin, ConfigChange, DefaultsChanged, TopicSetting};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{rendered, table};
 use super::topic_setting::{self, warn_of_message_limit};
-use crate::admin::{Admin, ConfigChange, DefaultsChanged, TopicSetting};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES, group(ArgGroup::new("changes").multiple(true)))]

@@ -2,10 +2,10 @@
 
 use clap::Args;
 use serde_json::json;
+use waymark_client_core::{Admin, DeleteRecordsBefore};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
-use crate::admin::{Admin, DeleteRecordsBefore};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

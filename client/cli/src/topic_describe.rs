@@ -2,13 +2,15 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::internal::words::rfc3339;
+use waymark_client_core::{
+    Admin, PartitionCompaction, PartitionTiers, TopicConfig, TopicDescription,
+};
 use waymark_proto::environment::{Clock as _, SystemClock};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{listed, or_dash, rendered, table};
-use crate::admin::words::rfc3339;
-use crate::admin::{Admin, PartitionCompaction, PartitionTiers, TopicConfig, TopicDescription};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -88,9 +90,9 @@ pub(super) async fn describe(
 }
 
 /// Returns the keys for which the cluster has a default of its own.
-async fn cluster_defaults(admin: &Admin) -> crate::Result<Vec<String>> {
+async fn cluster_defaults(admin: &Admin) -> waymark_client_core::Result<Vec<String>> {
     let settings = match admin.topic_defaults().await {
-        Err(error) if error.is(crate::ErrorCode::Unsupported) => Vec::new(),
+        Err(error) if error.is(waymark_client_core::ErrorCode::Unsupported) => Vec::new(),
         outcome => outcome?,
     };
     Ok(settings.into_iter().filter(|setting| setting.is_set).map(|setting| setting.key).collect())
@@ -98,7 +100,7 @@ async fn cluster_defaults(admin: &Admin) -> crate::Result<Vec<String>> {
 
 /// Tells those from built-in defaults, which a node does not.
 fn with_sources(mut configs: TopicConfig, defaults: &[String]) -> TopicConfig {
-    let inherits = configs.topic != crate::AUDIT_TOPIC;
+    let inherits = configs.topic != waymark_client_core::AUDIT_TOPIC;
     for entry in &mut configs.entries {
         if inherits && entry.source == "DEFAULT" && defaults.contains(&entry.key) {
             "CLUSTER".clone_into(&mut entry.source);
@@ -112,18 +114,19 @@ async fn compaction(
     admin: &Admin,
     name: &str,
     configs: &TopicConfig,
-) -> crate::Result<Vec<DescribedCompaction>> {
+) -> waymark_client_core::Result<Vec<DescribedCompaction>> {
     if !configs.is_compacted() {
         return Ok(Vec::new());
     }
-    let described = |PartitionCompaction { partition, clean_offset, dirty_bytes, last_pass_ms }| {
-        DescribedCompaction { partition, clean_offset, dirty_bytes, last_pass_ms }
-    };
+    let described =
+        |PartitionCompaction { partition, clean_offset, dirty_bytes, last_pass_ms, .. }| {
+            DescribedCompaction { partition, clean_offset, dirty_bytes, last_pass_ms }
+        };
     Ok(admin.describe_compaction(name).await?.into_iter().map(described).collect())
 }
 
 fn described(topic: &TopicDescription, configs: TopicConfig, all: bool) -> TopicOutput {
-    let partition = |p: &crate::PartitionDescription| DescribedPartition {
+    let partition = |p: &waymark_client_core::PartitionDescription| DescribedPartition {
         partition: p.partition,
         leader: p.leader,
         leader_epoch: p.leader_epoch,
@@ -131,7 +134,8 @@ fn described(topic: &TopicDescription, configs: TopicConfig, all: bool) -> Topic
         in_sync: p.in_sync.clone(),
         offline: p.offline.clone(),
     };
-    let changed = |entry: &crate::ConfigEntry| all || !entry.source.ends_with("DEFAULT");
+    let changed =
+        |entry: &waymark_client_core::ConfigEntry| all || !entry.source.ends_with("DEFAULT");
     let configs = configs.entries.into_iter().filter(changed).map(|entry| DescribedConfig {
         key: entry.key,
         value: entry.value,

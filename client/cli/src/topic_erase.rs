@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::{Admin, Erasure};
 use waymark_proto::printable::printable;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::format::unescape;
 use super::output::listed;
-use crate::admin::{Admin, Erasure};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -59,7 +59,7 @@ pub(super) async fn erase(
     let erasure = admin.erase_key(&topic, key, within).await;
     let erasure = erasure.map_err(|error| Failure::about_topic(&topic, &error))?;
     let confirmed = erasure.is_confirmed();
-    let Erasure { tombstones, confirmed_nodes, pending, backups, old_versions } = erasure;
+    let Erasure { tombstones, confirmed_nodes, pending, backups, old_versions, .. } = erasure;
     let tombstones =
         tombstones.into_iter().map(|(partition, offset)| Tombstone { partition, offset }).collect();
     let pair = admin.standby_calls().describe().await.ok();

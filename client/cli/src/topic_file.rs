@@ -1,15 +1,16 @@
 //! Reads the JSON of `topic describe`, so that `topic create` can make a topic like it. Never calls
 //! the cluster.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use waymark_client_core::NewTopic;
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::exit::Failure;
 use super::input;
-use crate::admin::NewTopic;
 
 #[derive(Debug, Deserialize)]
 struct SavedTopic {
@@ -31,8 +32,8 @@ struct SavedConfig {
     source: String,
 }
 
-/// Returns a topic without a name that has the partitions, replicas and settings of the file.
-pub(super) async fn read(path: &Path) -> Result<NewTopic, Failure> {
+/// Returns a template with the partitions, replicas and settings of the file.
+pub(super) async fn read(path: &Path) -> Result<TopicTemplate, Failure> {
     parse(&input::read_text(path).await?).map_err(|why| {
         Failure::unusable(format!(
             "{}: {why}; give the output of waymark topic describe TOPIC --output json, for one topic",
@@ -41,38 +42,58 @@ pub(super) async fn read(path: &Path) -> Result<NewTopic, Failure> {
     })
 }
 
-fn parse(text: &str) -> Result<NewTopic, String> {
+fn parse(text: &str) -> Result<TopicTemplate, String> {
     let saved: SavedTopic = serde_json::from_str(text).map_err(|error| error.to_string())?;
     let positive = |count: usize| i32::try_from(count).ok().filter(|count| *count > 0);
     let partitions = positive(saved.partitions.len()).ok_or("it lists no partition")?;
-    let mut topic = NewTopic::new("").partitions(partitions);
     // A partition has a voter more while one of its replicas is replaced.
     let replicas = saved.partitions.iter().map(|partition| partition.replicas.len()).min();
-    topic.replication = replicas.and_then(positive);
+    let replication = replicas.and_then(positive);
     let own = saved.configs.into_iter().filter(|config| !config.source.ends_with("DEFAULT"));
-    topic.configs = own.filter_map(|config| Some((config.key, config.value?))).collect();
-    Ok(topic)
+    let configs = own.filter_map(|config| Some((config.key, config.value?))).collect();
+    Ok(TopicTemplate { partitions: Some(partitions), replication, configs })
 }
 
-/// Returns a note for each setting that would change or refuse the records of a restore.
-pub(super) fn restore_notes(topic: &NewTopic) -> Vec<String> {
-    let note = |(key, value): (&String, &String)| {
-        let (effect, harmless) = match (key.as_str(), value.trim()) {
-            ("message.timestamp.type", "LogAppendTime") => {
-                ("restored records get new timestamps", "CreateTime".to_owned())
-            }
-            ("message.timestamp.before.max.ms", ms) if ms.parse() != Ok(i64::MAX) => {
-                ("older records are refused", i64::MAX.to_string())
-            }
-            _ => return None,
+/// The shape and settings that `topic create` gives each of its topics.
+#[derive(Debug, Default)]
+pub(super) struct TopicTemplate {
+    pub(super) partitions: Option<i32>,
+    pub(super) replication: Option<i32>,
+    pub(super) configs: BTreeMap<String, String>,
+}
+
+impl TopicTemplate {
+    pub(super) fn named(&self, name: &str) -> NewTopic {
+        let mut topic = NewTopic::new(name);
+        if let Some(partitions) = self.partitions {
+            topic = topic.partitions(partitions);
+        }
+        if let Some(replicas) = self.replication {
+            topic = topic.replication_factor(replicas);
+        }
+        self.configs.iter().fold(topic, |topic, (key, value)| topic.config(key, value))
+    }
+
+    /// Returns a note for each setting that would change or refuse the records of a restore.
+    pub(super) fn restore_notes(&self, topic: &str) -> Vec<String> {
+        let note = |(key, value): (&String, &String)| {
+            let (effect, harmless) = match (key.as_str(), value.trim()) {
+                ("message.timestamp.type", "LogAppendTime") => {
+                    ("restored records get new timestamps", "CreateTime".to_owned())
+                }
+                ("message.timestamp.before.max.ms", ms) if ms.parse() != Ok(i64::MAX) => {
+                    ("older records are refused", i64::MAX.to_string())
+                }
+                _ => return None,
+            };
+            let alter = SuggestedCommand::new("topic alter").operand(topic);
+            let alter = alter.option("set", format!("{key}={harmless}"));
+            Some(format!(
+                "with {key}={value}, {effect}; to prevent that, run {alter}, and set it back after the restore"
+            ))
         };
-        let alter = SuggestedCommand::new("topic alter").operand(&topic.name);
-        let alter = alter.option("set", format!("{key}={harmless}"));
-        Some(format!(
-            "with {key}={value}, {effect}; to prevent that, run {alter}, and set it back after the restore"
-        ))
-    };
-    topic.configs.iter().filter_map(note).collect()
+        self.configs.iter().filter_map(note).collect()
+    }
 }
 
 #[cfg(test)]
@@ -98,10 +119,11 @@ mod tests {
 
     #[test]
     fn only_settings_that_disturb_a_restore_get_a_note() {
-        let topic = parse(DESCRIBED).unwrap();
-        assert_eq!(restore_notes(&topic), [""; 0]);
-        let topic = topic.config("message.timestamp.type", "LogAppendTime");
-        let notes = restore_notes(&topic.config("message.timestamp.before.max.ms", "1000"));
+        let mut template = parse(DESCRIBED).unwrap();
+        assert_eq!(template.restore_notes("t"), [""; 0]);
+        template.configs.insert("message.timestamp.type".into(), "LogAppendTime".into());
+        template.configs.insert("message.timestamp.before.max.ms".into(), "1000".into());
+        let notes = template.restore_notes("t");
         assert!(notes[0].contains("refused") && notes[1].contains("=CreateTime"), "{notes:?}");
     }
 }

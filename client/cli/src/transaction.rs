@@ -2,13 +2,12 @@
 
 use clap::Subcommand;
 use serde_json::json;
+use waymark_client_core::internal::words::{partitions, span};
+use waymark_client_core::{Error, ErrorCode, TransactionDescription, TransactionListings};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{Output, listed, or_dash, printable, rendered, table};
-use crate::admin::words::{partitions, span};
-use crate::admin::{TransactionDescription, TransactionListings};
-use crate::error::{Error, ErrorCode};
 use crate::json::transaction_row;
 
 #[derive(Debug, Clone, Subcommand)]
@@ -97,7 +96,7 @@ fn empty_list(all: bool, silent_nodes: &[i32]) -> &'static str {
 }
 
 fn list(listings: &TransactionListings, all: bool, out: &mut Output) -> Result<Exit, Failure> {
-    let TransactionListings { transactions, total, silent_nodes } = listings;
+    let TransactionListings { transactions, total, silent_nodes, .. } = listings;
     let rows: Vec<_> = transactions.iter().map(transaction_row).collect();
     out.either(
         &json!({ "transactions": rows, "total": total, "silent_nodes": silent_nodes }),

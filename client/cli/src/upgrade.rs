@@ -3,11 +3,11 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::{Admin, ClusterFeature, NodeProgram, UpgradeDescription};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::{or_dash, rendered, table};
-use crate::admin::{Admin, ClusterFeature, NodeProgram, UpgradeDescription};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

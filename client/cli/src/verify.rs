@@ -4,13 +4,12 @@
 use clap::Args;
 use futures::join;
 use serde::Serialize;
+use waymark_client_core::{Admin, ErrorCode, ReplicaComparison};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::offloaded::{self, OffloadedVerdict};
 use super::output::{rendered, table};
-use crate::admin::{Admin, ReplicaComparison};
-use crate::error::ErrorCode;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -59,15 +58,15 @@ struct ReplicaOutput {
     digest: Option<String>,
 }
 
-impl From<crate::ReplicaDigest> for ReplicaOutput {
-    fn from(replica: crate::ReplicaDigest) -> Self {
+impl From<waymark_client_core::ReplicaDigest> for ReplicaOutput {
+    fn from(replica: waymark_client_core::ReplicaDigest) -> Self {
         let digest = Some(replica.digest).filter(|digest| !digest.is_empty());
         Self { node_id: replica.node_id, digest }
     }
 }
 
-impl From<crate::StateVerdict> for StateOutput {
-    fn from(verdict: crate::StateVerdict) -> Self {
+impl From<waymark_client_core::StateVerdict> for StateOutput {
+    fn from(verdict: waymark_client_core::StateVerdict) -> Self {
         Self {
             part: verdict.part,
             identical: verdict.identical,
@@ -167,7 +166,10 @@ mod tests {
             at: ("t", 0).into(),
             identical: false,
             range: (0, 5),
-            replicas: vec![crate::ReplicaDigest { node_id: 2, digest: String::new() }],
+            replicas: vec![waymark_client_core::ReplicaDigest {
+                node_id: 2,
+                digest: String::new(),
+            }],
         };
         let reported = Verified {
             identical: false,

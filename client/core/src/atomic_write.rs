@@ -30,6 +30,7 @@ const MAX_RESENDS: u32 = 3;
 /// one transaction. A program that does so has exactly one output for each input, whatever fails.
 ///
 /// ```no_run
+/// # use waymark_client_core as waymark_client;
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
 /// use waymark_client::{ConsumerConfig, ErrorClass, ProducerRecord};
 /// let consumer = client.consumer(ConsumerConfig::default().group_id("billing").enable_auto_commit(false))?;

@@ -78,9 +78,10 @@ pub(crate) struct StreamId {
 
 /// A channel to one node, with the request headers.
 #[derive(Debug, Clone)]
-pub(crate) struct NodeLink {
+pub struct NodeLink {
     pub(crate) address: Arc<str>,
-    pub(crate) channel: Channel,
+    /// The channel for a generated client.
+    pub channel: Channel,
     headers: MetadataMap,
     is_misdirected: Arc<AtomicBool>,
     carries: Carries,
@@ -205,7 +206,7 @@ impl NodeLink {
     }
 
     /// Builds a streaming request. The stream has no deadline; its messages carry their own.
-    pub(crate) fn stream<M>(&self, message: M) -> Request<M> {
+    pub fn stream<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
         *request.metadata_mut() = self.headers.clone();
         request
@@ -237,7 +238,7 @@ impl NodeLink {
     }
 
     /// Converts a gRPC status into a client error.
-    pub(crate) fn failure(&self, status: &Status) -> Error {
+    pub fn failure(&self, status: &Status) -> Error {
         if let Some(refusal) = server_error::from_status(status) {
             // Older nodes compare only the cluster, and mark nothing.
             if status.metadata().contains_key("waymark-misdirected")

@@ -1,27 +1,5 @@
-//! The client of Waymark: a producer, a consumer and administration, for tokio.
-//!
-//! ```no_run
-//! use waymark_client::{Client, ClientConfig, ConsumerConfig, ProducerConfig, ProducerRecord};
-//!
-//! # async fn example() -> waymark_client::Result<()> {
-//! let client = Client::connect(ClientConfig::new(["127.0.0.1:7001"])).await?;
-//!
-//! let producer = client.producer(ProducerConfig::default()).await?;
-//! producer.send_and_wait(ProducerRecord::new("greetings").key("en").value("hello")).await?;
-//!
-//! let consumer = client.consumer(ConsumerConfig::default())?;
-//! consumer.assign([("greetings", 0)]).await?;
-//! consumer.seek_to_beginning(("greetings", 0)).await?;
-//! let record = consumer.recv().await?;
-//! assert_eq!(record.value.as_deref(), Some(&b"hello"[..]));
-//! # Ok(())
-//! # }
-//! ```
-//!
-//! `produce` and `consume` in the folder `examples` are the shortest programs; others there show
-//! groups, a crash, a database as the sink, and a copy that is exact although it is killed.
-//!
-//! # Layout
+//! The implementation of `waymark-client`, which re-exports everything here except `internal`.
+//! Applications depend on that crate. The commands are in `waymark-client-cli`.
 //!
 //! - [`Client`] finds the cluster and keeps `metadata`; `connections` holds its channels.
 //! - [`Producer`], [`Consumer`], [`ShareConsumer`], [`AtomicWriter`] and [`Admin`] are made from
@@ -29,22 +7,13 @@
 //! - `retry` is the only place that decides to try again, by the class that every failure carries.
 //! - `config` has every key, by builder and by Kafka's names.
 //! - `rpc` and `server_error` are the only readers of generated messages.
+//! - `internal` has what the commands and the mirror need beyond the API.
 //!
-//! # Guarantees
-//!
-//! After a failure, [`Error::class`] reports whether the operation was not applied, may have been
-//! applied, was fenced, or needs a change by the caller. Nothing waits without a deadline, and
-//! dropping never blocks.
+//! Users filter logs by `waymark_client::…`, so each log call specifies that target.
 
-#[cfg(feature = "cli")]
-pub mod cli;
 pub mod config;
-#[cfg(feature = "cli")]
 #[doc(hidden)]
-pub mod json;
-#[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod oidc;
+pub mod internal;
 
 mod admin;
 mod atomic_write;
@@ -79,7 +48,7 @@ pub use admin::{
     TopicConfig, TopicDescription, TopicListing, UpgradeDescription,
 };
 pub use admin::{Allowance, AllowanceChange, AllowanceList, LimitChange, TenantUsage};
-#[cfg(feature = "cli")]
+#[cfg(feature = "serde")]
 #[doc(hidden)]
 pub use admin::{AuditEntries, AuditEntry, AuditSearch};
 pub use admin::{BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket, PartitionTiers};

@@ -112,7 +112,7 @@ fn draw(below: i32, random: &Random) -> i32 {
 mod tests {
     use super::*;
 
-    const MURMUR2: &str = include_str!("../../proto/tests/data/murmur2.tsv");
+    const MURMUR2: &str = include_str!("../../../proto/tests/data/murmur2.tsv");
 
     fn choose(spread: &Spread, how: &Partitioner, record: &ProducerRecord, of: i32) -> i32 {
         spread.choose(how, record, false, of, &Random::seeded(1))

@@ -53,6 +53,7 @@ impl Header {
 /// A record to send.
 ///
 /// ```
+/// # use waymark_client_core as waymark_client;
 /// use waymark_client::ProducerRecord;
 /// let record = ProducerRecord::new("orders").key("customer-7").value("3 apples").header("trace", "af01");
 /// assert_eq!(record.topic(), "orders");

@@ -149,7 +149,10 @@ impl Retry {
         if Instant::now() + pause >= self.deadline {
             return Err(self.timeout(Some(error), unknown));
         }
-        tracing::debug!(what = self.what, %error, ?pause, "retrying");
+        tracing::debug!(
+            target: "waymark_client::retry",
+            what = self.what, %error, ?pause, "retrying"
+        );
         tokio::time::sleep(pause).await;
         Ok(elsewhere)
     }

@@ -40,8 +40,8 @@ pub(crate) fn check(failure: Option<&wire::Failure>) -> Result<()> {
     match failure {
         Some(failure) if failure.retry() == RetryClass::Done => {
             tracing::warn!(
-                code = failure.code().as_str_name(),
-                message = failure.message,
+                target: "waymark_client::server_error",
+                code = failure.code().as_str_name(), message = failure.message,
                 "the cluster had already done this"
             );
             Ok(())

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use waymark_client::{AUDIT_TOPIC, Acl, AclOperation, AclResource};
+use waymark_client_core::{AUDIT_TOPIC, Acl, AclOperation, AclResource};
 use waymark_node_base::mutants;
 use waymark_proto::suggested_command::SuggestedCommand;
 
@@ -310,7 +310,7 @@ mod tests {
     #[test]
     fn roles_and_duties_are_neither_copied_nor_revoked() {
         let of_operator = SourceAcl { operation: 7, ..reading(ALLOW, CLUSTER, "operations", "*") };
-        let mut acls = waymark_client::Grant::Owner("a".to_owned()).acls("Role:a");
+        let mut acls = waymark_client_core::Grant::Owner("a".to_owned()).acls("Role:a");
         acls.push(Acl::allow("User:b", AclOperation::Alter, AclResource::ClusterOperations));
         let plan = compare(&[of_operator], Destination { acls, ..Destination::default() });
         assert_eq!((plan.missing, plan.revoked), (Vec::new(), Vec::new()));

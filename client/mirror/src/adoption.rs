@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use waymark_client::{GroupFilter, GroupType, OffsetSpec, TopicPartition};
+use waymark_client_core::{GroupFilter, GroupType, OffsetSpec, TopicPartition};
 use waymark_node_base::mutants;
 use waymark_proto::ids::TopicId;
 use waymark_proto::mirror::{ORIGIN_KEY, READ_ONLY_KEY, deletion_advice, origin};

@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::Mutex;
-use waymark_client::{Client, ErrorCode, StandbyCalls};
+use waymark_client_core::{Client, ErrorCode, StandbyCalls};
 use waymark_proto::v1 as wire;
 
 use crate::catalog_snapshot::{CatalogSnapshot, RowDifference, RowStep, text_of};
@@ -142,7 +142,7 @@ impl CatalogCopy {
         revision: i64,
         steps: &[RowDifference<'_>],
         summary: String,
-    ) -> waymark_client::Result<Vec<String>> {
+    ) -> waymark_client_core::Result<Vec<String>> {
         let import_id = self.standby.config().random.next_u64().cast_signed();
         let (calls, parts) = (self.standby.admin().standby_calls(), parts(steps));
         let (mut omissions, count) = (Vec::new(), parts.len());

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use waymark_client::{ErrorCode, StandbyCalls};
+use waymark_client_core::{ErrorCode, StandbyCalls};
 use waymark_proto::v1 as wire;
 use wire::CatalogRowKind as Kind;
 

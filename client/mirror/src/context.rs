@@ -8,7 +8,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
-use waymark_client::{Admin, Client, MirrorCalls, StandbyCalls};
+use waymark_client_core::{Admin, Client, MirrorCalls, StandbyCalls};
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;
 

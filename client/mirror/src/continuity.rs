@@ -2,7 +2,7 @@
 //! same log. The destination never truncates.
 
 use kafka_protocol::error::ResponseError;
-use waymark_client::TopicPartition;
+use waymark_client_core::TopicPartition;
 use waymark_node_base::mutants;
 use waymark_proto::batch::PlainRecord;
 use waymark_proto::ids::TopicId;

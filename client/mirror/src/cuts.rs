@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use tokio::time::Instant;
-use waymark_client::TopicPartition;
+use waymark_client_core::TopicPartition;
 use waymark_node_base::mutants;
 use waymark_proto::ids::TopicId;
 use waymark_proto::mirror::MirrorProblemKind::{Deleted, Denied, Diverged, Recreated};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kafka_protocol::error::ResponseError;
-use waymark_client::{AUDIT_TOPIC, Admin, MirrorGroupState, MirrorState, MirrorTopic};
+use waymark_client_core::{AUDIT_TOPIC, Admin, MirrorGroupState, MirrorState, MirrorTopic};
 use waymark_proto::v1 as wire;
 
 use crate::context::{Mirror, name_of, partition_of};

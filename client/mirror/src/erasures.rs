@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use waymark_client::ErrorCode;
+use waymark_client_core::ErrorCode;
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;
@@ -33,7 +33,7 @@ impl ErasedBounds {
             let verify = SuggestedCommand::new("mirror verify").operand(name_of(topic));
             return Some(format!("a tombstone may be missing, until `{verify}` passes"));
         }
-        let lacks = |(at, end): &(&waymark_client::TopicPartition, &i64)| {
+        let lacks = |(at, end): &(&waymark_client_core::TopicPartition, &i64)| {
             let start = self.starts.get(*at).copied().unwrap_or(0);
             let has_all = |own: &wire::MirrorPartition| {
                 own.high_watermark >= **end && own.log_start_offset >= start
@@ -115,7 +115,7 @@ impl Mirror {
 
 #[cfg(test)]
 mod tests {
-    use waymark_client::TopicPartition;
+    use waymark_client_core::TopicPartition;
 
     use super::*;
 

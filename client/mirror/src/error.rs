@@ -1,7 +1,7 @@
 //! The errors of a mirror, and which of them may pass by themselves.
 
 use kafka_protocol::error::ResponseError;
-use waymark_client::ErrorClass;
+use waymark_client_core::ErrorClass;
 
 /// The result of a mirror's calls.
 pub type Result<T, E = MirrorError> = std::result::Result<T, E>;
@@ -40,10 +40,10 @@ pub enum MirrorError {
     NotYet(String),
     /// The destination has refused a call, or does not answer.
     #[error("the destination: {0}")]
-    Destination(#[from] waymark_client::Error),
+    Destination(#[from] waymark_client_core::Error),
     /// A cluster of a pair has refused a call, or does not answer.
     #[error(transparent)]
-    Cluster(waymark_client::Error),
+    Cluster(waymark_client_core::Error),
     /// A step has failed at the cluster of this name.
     #[error("cluster {cluster}: {cause}")]
     At {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, stream};
 use kafka_protocol::error::ResponseError;
-use waymark_client::{GroupFilter, GroupType};
+use waymark_client_core::{GroupFilter, GroupType};
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 
@@ -187,7 +187,7 @@ impl Mirror {
     async fn compare_group(
         &self,
         group: SourceGroup,
-        stored: waymark_client::Result<wire::DescribeMirroredOffsetsResponse>,
+        stored: waymark_client_core::Result<wire::DescribeMirroredOffsetsResponse>,
         topics: &TopicsByName<'_>,
     ) -> Result<ComparedGroup> {
         let mut theirs = self.source.committed(&group).await?;

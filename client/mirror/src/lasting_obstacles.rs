@@ -1,6 +1,6 @@
 //! Finds what holds a planned promotion up although every program at the source has stopped.
 
-use waymark_client::TopicPartition;
+use waymark_client_core::TopicPartition;
 use waymark_proto::v1 as wire;
 
 use crate::context::{Mirror, name_of, partition_of};

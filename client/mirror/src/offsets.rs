@@ -2,7 +2,7 @@
 //! skips nothing. Outside of a pair, the destination refuses one that would replace local progress.
 
 use futures::{StreamExt as _, stream};
-use waymark_client::ErrorCode;
+use waymark_client_core::ErrorCode;
 use waymark_node_base::mutants;
 use waymark_proto::mirror::MirrorProblemKind;
 use waymark_proto::v1 as wire;
@@ -226,7 +226,7 @@ fn offset_import(
 
 #[cfg(test)]
 mod tests {
-    use waymark_client::TopicPartition;
+    use waymark_client_core::TopicPartition;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep};
-use waymark_client::{Admin, MirrorTopic, TopicPartition};
+use waymark_client_core::{Admin, MirrorTopic, TopicPartition};
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 

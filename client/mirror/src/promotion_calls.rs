@@ -1,7 +1,7 @@
 //! Makes the calls of a promotion. Each is final, so a failure names the topics that are promoted.
 
 use futures::future::join_all;
-use waymark_client::{AclOperation, AclResource, Admin};
+use waymark_client_core::{AclOperation, AclResource, Admin};
 use waymark_proto::v1 as wire;
 use wire::change_mirror_request::Change;
 

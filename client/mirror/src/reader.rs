@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use waymark_client::TopicPartition;
+use waymark_client_core::TopicPartition;
 use waymark_proto::batch::{PlainRecord, decode};
 
 use crate::batches::SourceBatches;

@@ -1,7 +1,7 @@
 //! Tells the destination what the mirror does not copy, and how old its last cut is.
 
 use tokio::time::Instant;
-use waymark_client::ErrorCode;
+use waymark_client_core::ErrorCode;
 use waymark_node_base::mutants;
 use waymark_proto::mirror::MOST_FINDINGS;
 use waymark_proto::v1 as wire;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use waymark_client::{Admin, ErrorCode, TopicPartition};
+use waymark_client_core::{Admin, ErrorCode, TopicPartition};
 use waymark_proto::mirror::MirrorProblemKind::{Corrupt, OldFormat, TooLarge};
 use waymark_proto::v1 as wire;
 

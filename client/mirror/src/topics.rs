@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, stream};
-use waymark_client::{ConfigChange, ErrorCode};
+use waymark_client_core::{ConfigChange, ErrorCode};
 use waymark_proto::ids::TopicId;
 use waymark_proto::mirror::{READ_ONLY_KEY, deletion_advice};
 use waymark_proto::suggested_command::SuggestedCommand;

@@ -7,7 +7,7 @@ use std::ops::Range;
 use futures::{StreamExt as _, stream};
 use kafka_protocol::error::ResponseError;
 use tokio::time::sleep;
-use waymark_client::{ErrorCode, TopicPartition};
+use waymark_client_core::{ErrorCode, TopicPartition};
 use waymark_proto::v1 as wire;
 
 use crate::context::{Mirror, id_of, name_of, partition_of, patiently, source_id_of};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use ring::digest::{SHA256, digest};
-use waymark_client::{OffsetSpec, TopicPartition};
+use waymark_client_core::{OffsetSpec, TopicPartition};
 use waymark_proto::batch::PlainRecord;
 
 use crate::context::{Mirror, patiently};

@@ -79,7 +79,8 @@ async fn commands_take_what_is_clear_and_say_what_they_have_left_out() {
 }
 
 async fn a_group_takes_its_own_rows_and_forgets_one_topic(cluster: &Cluster) {
-    let exported = include_str!("../../../client/tests/data/kafka-consumer-groups/all-groups.csv");
+    let exported =
+        include_str!("../../../client/cli/tests/data/kafka-consumer-groups/all-groups.csv");
     let refunds = "com.example.payments.refunds.v1";
     cluster.run(&format!("topic create orders {refunds} --partitions 2"));
     for words in ["orders -p 0", "orders -p 1", &format!("{refunds} -p 0")] {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use tokio::time::{Instant, sleep};
-use waymark_client::{Client, ClientConfig};
+use waymark_client_core::{Client, ClientConfig};
 
 use super::cluster::{ChaosCluster, SPARE};
 use super::runner::{PATIENCE, ask};

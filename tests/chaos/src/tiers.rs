@@ -5,7 +5,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use waymark_client::{Client, ClientConfig};
+use waymark_client_core::{Client, ClientConfig};
 
 use super::cluster::ChaosCluster;
 use super::operations::insist;

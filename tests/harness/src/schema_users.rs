@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::sleep;
-use waymark_client::{
+use waymark_client_core::{
     Admin, Client, Error, ErrorCode, NewTopic, ProducerConfig, ProducerRecord, RegistryChange,
     RegistryError, SchemaDefinition, SchemaKey, SchemaReference, SchemaType,
 };

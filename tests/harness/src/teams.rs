@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::RemoteHandle;
 use tokio::time::{sleep, timeout};
-use waymark_client::{AllowanceChange, Client, ConfigChange, LimitChange, NewTopic};
+use waymark_client_core::{AllowanceChange, Client, ConfigChange, LimitChange, NewTopic};
 use waymark_proto::v1::{self, offset_service_client::OffsetServiceClient};
 
 use crate::compacted::connect;

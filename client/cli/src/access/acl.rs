@@ -3,14 +3,14 @@
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::{Value, json};
+use waymark_client_core::{Acl, AclList, AclOperation, AclResource, Admin};
 use waymark_proto::printable::printable;
 
 use super::changed::report;
 use super::grant::{GrantArguments, RESOURCES};
 use super::user::user_name;
-use crate::admin::{Acl, AclList, AclOperation, AclResource, Admin};
-use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::output::{Output, rendered, table};
+use crate::exit::{EXIT_CODES, Exit, Failure};
+use crate::output::{Output, rendered, table};
 
 const OPERATIONS: [&str; 11] = [
     "read",
@@ -29,7 +29,7 @@ const OPERATIONS: [&str; 11] = [
 const AT_ONCE: usize = 10_000;
 
 #[derive(Debug, Clone, Subcommand)]
-pub(in crate::cli) enum AclCommand {
+pub(crate) enum AclCommand {
     /// Allow a user or a role operations, or a ready-made set of them
     #[command(after_help = EXIT_CODES, group = ArgGroup::new("some").required(true).multiple(true).args(RESOURCES).arg("kind"))]
     Allow {
@@ -80,7 +80,7 @@ pub(in crate::cli) enum AclCommand {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
 #[command(group = ArgGroup::new("some").required(true).multiple(true).args(RESOURCES))]
-pub(in crate::cli) struct Rule {
+pub(crate) struct Rule {
     /// The user, or Role:NAME; '*' is everybody who has authenticated, and ANONYMOUS everybody else
     #[arg(value_name = "USER", value_parser = principal)]
     principal: String,
@@ -92,7 +92,7 @@ pub(in crate::cli) struct Rule {
 }
 
 #[derive(Debug, Clone, Args)]
-pub(in crate::cli) struct Resources {
+pub(crate) struct Resources {
     /// A topic; a * at the end stands for any rest of the name
     #[arg(long, value_name = "NAME")]
     topic: Vec<String>,
@@ -179,8 +179,10 @@ impl Rule {
         self.resources.check_topics()?;
         let each = self.resources.each().into_iter().flat_map(|(resource, is_prefixed)| {
             self.operations.iter().map(move |&operation| {
-                let (principal, resource) = (self.principal.clone(), resource.clone());
-                Acl { principal, denies, operation, resource, is_prefixed }
+                let mut acl = Acl::allow(&self.principal, operation, resource.clone());
+                acl.denies = denies;
+                acl.is_prefixed = is_prefixed;
+                acl
             })
         });
         Ok(each.collect())
@@ -253,7 +255,8 @@ pub(super) async fn run(
         AclCommand::Deny(rule) => add(rule.acls(true)?, admin, out).await,
         AclCommand::Test(rule) => test(rule.acls(false)?, admin, out).await,
         AclCommand::List { principal, resources } => {
-            let AclList { acls, mode } = selected(admin, principal.as_deref(), &resources).await?;
+            let AclList { acls, mode, .. } =
+                selected(admin, principal.as_deref(), &resources).await?;
             out.either(&json!({ "acls": objects(&acls), "mode": mode }), |_| rows(&acls))?;
             note_mode(&mode);
             Ok(Exit::Done)
@@ -320,7 +323,7 @@ async fn test(asked: Vec<Acl>, admin: &Admin, out: &mut Output) -> Result<Exit, 
 
 /// Names the ACLs of deleted topics, which would hold for new topics of the same names. Says
 /// nothing to a caller that may not list ACLs.
-pub(in crate::cli) async fn note_leftovers(admin: &Admin, topics: &[String]) {
+pub(crate) async fn note_leftovers(admin: &Admin, topics: &[String]) {
     let Ok(AclList { mut acls, .. }) = admin.list_acls().await else { return };
     acls.retain(|acl| {
         !acl.is_prefixed && matches!(&acl.resource, AclResource::Topic(it) if topics.contains(it))

@@ -2,17 +2,17 @@
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
+use waymark_client_core::{Admin, AllowanceChange, AllowanceList};
 
 use super::changed::report;
 use super::quota_values::{DEFAULT, size, topic_prefix};
 use super::user::user_name;
-use crate::admin::{Admin, AllowanceChange, AllowanceList};
-use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::output::{Output, listed, rendered, table};
-use crate::cli::size_arg::bytes;
+use crate::exit::{EXIT_CODES, Exit, Failure};
+use crate::output::{Output, listed, rendered, table};
+use crate::size_arg::bytes;
 
 #[derive(Debug, Clone, Args)]
-pub(in crate::cli) struct TeamArguments {
+pub(crate) struct TeamArguments {
     /// A prefix that has a limit
     #[arg(long, conflicts_with = "user", value_parser = topic_prefix)]
     prefix: Option<String>,
@@ -25,7 +25,7 @@ pub(in crate::cli) struct TeamArguments {
 #[command(after_help = EXIT_CODES)]
 #[command(group = ArgGroup::new("holder").required(true).args(["prefix", "user"]))]
 #[command(group = ArgGroup::new("changes").required(true).multiple(true))]
-pub(in crate::cli) struct AllowanceArguments {
+pub(crate) struct AllowanceArguments {
     #[command(flatten)]
     team: TeamArguments,
     /// Such as groups=50000 or schema-bytes=32MiB; 0 restores the default

@@ -2,20 +2,20 @@
 
 use clap::{Args, Subcommand};
 use serde_json::json;
+use waymark_client_core::internal::now_ms;
+use waymark_client_core::internal::words::rfc3339;
+use waymark_client_core::{AUDIT_TOPIC, Admin, AuditEntry, AuditSearch, AuditStatus, ErrorCode};
 
 use super::changed::report;
-use crate::admin::words::rfc3339;
-use crate::admin::{AUDIT_TOPIC, Admin, AuditEntry, AuditSearch, AuditStatus};
-use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::moment::{MOMENTS, Moment};
-use crate::cli::output::{Output, rendered, table};
-use crate::error::ErrorCode;
+use crate::exit::{EXIT_CODES, Exit, Failure};
+use crate::moment::{MOMENTS, Moment};
+use crate::output::{Output, rendered, table};
 
 const TYPES: [&str; 9] =
     ["change", "login", "failed_login", "refusal", "read", "write", "gap", "start", "stop"];
 
 #[derive(Debug, Clone, Subcommand)]
-pub(in crate::cli) enum AuditCommand {
+pub(crate) enum AuditCommand {
     /// Record changes, logins, refusals, and first reads and writes in the topic `__audit`
     #[command(after_help = EXIT_CODES)]
     Enable,
@@ -31,7 +31,7 @@ pub(in crate::cli) enum AuditCommand {
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
-pub(in crate::cli) struct AuditShowArguments {
+pub(crate) struct AuditShowArguments {
     /// The most records
     #[arg(long, value_name = "N", default_value_t = 100)]
     limit: usize,
@@ -85,9 +85,11 @@ async fn show(
     out: &mut Output,
 ) -> Result<Exit, Failure> {
     let AuditShowArguments { limit, types, contains, since } = arguments;
-    let since_ms = since.map(|since| since.unix_ms(admin.now_ms()));
-    let search =
-        AuditSearch { limit, types, text: contains.unwrap_or_default(), since_ms, depth: None };
+    let mut search = AuditSearch::default();
+    search.limit = limit;
+    search.types = types;
+    search.text = contains.unwrap_or_default();
+    search.since_ms = since.map(|since| since.unix_ms(now_ms(admin)));
     let found = match admin.search_audit(&search, |value| Some(value.clone())).await {
         Err(error) if error.is(ErrorCode::TopicNotFound) => {
             print_note!("The cluster has no audit topic: run `waymark audit enable`.");

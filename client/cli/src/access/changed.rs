@@ -1,11 +1,11 @@
 //! Reports a change of access control, its warnings, and the nodes that have not confirmed it.
 
 use serde_json::Value;
+use waymark_client_core::AccessChanged;
 use waymark_proto::printable::printable;
 
-use crate::admin::AccessChanged;
-use crate::cli::exit::{Exit, Failure};
-use crate::cli::output::{Output, listed};
+use crate::exit::{Exit, Failure};
+use crate::output::{Output, listed};
 
 /// Writes `text`, or the object `json` with the keys `unconfirmed_nodes` and `warnings`.
 pub(super) fn report(

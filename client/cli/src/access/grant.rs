@@ -1,9 +1,9 @@
 //! The arguments `--as` and `--prefix`, which stand for a ready-made set of ACLs.
 
 use clap::{Args, ValueEnum};
+use waymark_client_core::Grant;
 
-use crate::admin::Grant;
-use crate::cli::exit::Failure;
+use crate::exit::Failure;
 
 /// The arguments that name resources one by one.
 pub(super) const RESOURCES: [&str; 7] = [
@@ -29,7 +29,7 @@ enum GrantKind {
 }
 
 #[derive(Debug, Clone, Args)]
-pub(in crate::cli) struct GrantArguments {
+pub(crate) struct GrantArguments {
     /// A ready-made set of ACLs, in place of operations and resources
     #[arg(long = "as", value_name = "KIND", conflicts_with_all = RESOURCES, conflicts_with = "operations")]
     kind: Option<GrantKind>,

@@ -2,24 +2,23 @@
 
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
+use waymark_client_core::{Admin, ErrorCode, LimitChange, Quota, TenantUsage};
 use waymark_proto::printable::printable;
 
 use super::allowances::{self, AllowanceArguments, TeamArguments};
 use super::changed::report;
 use super::quota_values::{DEFAULT, size, topic_prefix};
 use super::user::user_name;
-use crate::ErrorCode;
-use crate::admin::{Admin, LimitChange, Quota, TenantUsage};
-use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::output::{Output, or_dash, rendered, table};
-use crate::cli::size_arg::bytes;
+use crate::exit::{EXIT_CODES, Exit, Failure};
+use crate::output::{Output, or_dash, rendered, table};
+use crate::size_arg::bytes;
 
 /// The arguments that a limit of a tenant does not have.
 const OF_RATES: [&str; 5] =
     ["user", "client_id", "producer_byte_rate", "consumer_byte_rate", "request_rate"];
 
 #[derive(Debug, Clone, Subcommand)]
-pub(in crate::cli) enum QuotaCommand {
+pub(crate) enum QuotaCommand {
     /// Set the rates of a user, a client id or both, for each second and node, or the limits of the
     /// topics under a prefix; 0 removes one
     Set(QuotaArguments),
@@ -37,7 +36,7 @@ pub(in crate::cli) enum QuotaCommand {
 #[command(after_help = EXIT_CODES)]
 #[command(group = ArgGroup::new("entity").required(true).multiple(true))]
 #[command(group = ArgGroup::new("rates").required(true).multiple(true))]
-pub(in crate::cli) struct QuotaArguments {
+pub(crate) struct QuotaArguments {
     /// The user; '*' gives each user without a quota one of its own
     #[arg(long, group = "entity", value_name = "NAME", value_parser = user_name)]
     user: Option<String>,
@@ -158,17 +157,12 @@ pub(super) async fn run(
     if let Some(prefix) = &given.prefix {
         return set_limit(prefix, &given, admin, out).await;
     }
-    let QuotaArguments {
-        user,
-        client_id,
-        producer_byte_rate,
-        consumer_byte_rate,
-        request_rate,
-        ..
-    } = given;
-    let [user, client_id] =
-        [user, client_id].map(|name| name.map(|it| if it == DEFAULT { String::new() } else { it }));
-    let quota = Quota { user, client_id, producer_byte_rate, consumer_byte_rate, request_rate };
+    let mut quota = Quota::default();
+    [quota.user, quota.client_id] = [given.user, given.client_id]
+        .map(|name| name.map(|it| if it == DEFAULT { String::new() } else { it }));
+    quota.producer_byte_rate = given.producer_byte_rate;
+    quota.consumer_byte_rate = given.consumer_byte_rate;
+    quota.request_rate = given.request_rate;
     let changed = admin.set_quota(quota.clone()).await?;
     let unlisted = |error| Failure::from(error).after(Some("it has stored the quota"));
     let mut now = admin.list_quotas().await.map_err(unlisted)?;

@@ -2,16 +2,16 @@
 
 use clap::{Args, Subcommand};
 use serde_json::json;
+use waymark_client_core::Admin;
 use waymark_proto::printable::printable;
 
 use super::changed::report;
 use super::user::user_name;
-use crate::admin::Admin;
-use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::output::{Output, rendered, table};
+use crate::exit::{EXIT_CODES, Exit, Failure};
+use crate::output::{Output, rendered, table};
 
 #[derive(Debug, Clone, Subcommand)]
-pub(in crate::cli) enum RoleCommand {
+pub(crate) enum RoleCommand {
     /// Give a role to users; it needs no creation, and ACLs name it as Role:NAME
     Add(RoleArguments),
     /// Take a role from users, also on their open connections
@@ -27,7 +27,7 @@ pub(in crate::cli) enum RoleCommand {
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
-pub(in crate::cli) struct RoleArguments {
+pub(crate) struct RoleArguments {
     /// The role
     #[arg(value_name = "ROLE", value_parser = role_name)]
     role: String,

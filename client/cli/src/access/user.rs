@@ -6,20 +6,19 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
+use waymark_client_core::internal::words::rfc3339;
+use waymark_client_core::{Admin, Error, ErrorCode};
 use waymark_proto::printable::printable;
 use waymark_proto::secret::Secret;
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::changed::report;
-use crate::admin::Admin;
-use crate::admin::words::rfc3339;
-use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::input::read_password;
-use crate::cli::output::{Output, rendered, table};
-use crate::error::{Error, ErrorCode};
+use crate::exit::{EXIT_CODES, Exit, Failure};
+use crate::input::read_password;
+use crate::output::{Output, rendered, table};
 
 #[derive(Debug, Clone, Subcommand)]
-pub(in crate::cli) enum UserCommand {
+pub(crate) enum UserCommand {
     /// Add a user, and print its new password once
     Add(PasswordArguments),
     /// List the users that have a password
@@ -47,7 +46,7 @@ pub(in crate::cli) enum UserCommand {
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
-pub(in crate::cli) struct PasswordArguments {
+pub(crate) struct PasswordArguments {
     /// The user's name
     #[arg(value_name = "NAME", value_parser = user_name)]
     name: String,

@@ -11,12 +11,12 @@ use parking_lot::Mutex;
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use waymark_client_core::Admin;
 
 use super::{Load, LoadArguments, Measured, in_words, measured, seconds};
-use crate::admin::Admin;
-use crate::cli::Context;
-use crate::cli::exit::{Exit, Failure};
-use crate::cli::measure::Latencies;
+use crate::Context;
+use crate::exit::{Exit, Failure};
+use crate::measure::Latencies;
 
 /// Commits of the first seconds are not counted.
 const WARM_UP: Duration = Duration::from_secs(4);

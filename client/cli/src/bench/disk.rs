@@ -15,8 +15,8 @@ use tokio::time::Instant;
 use waymark_proto::environment::Random;
 
 use super::{Measured, in_words, measured, megabytes, seconds};
-use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::measure::{Latencies, per_second};
+use crate::exit::{EXIT_CODES, Exit, Failure};
+use crate::measure::{Latencies, per_second};
 
 /// Bytes of a journal's largest write, and of its smallest.
 const LARGE: usize = 1 << 20;

@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::json;
 use tokio::time::Instant;
+use waymark_client_core::{Consumer, StartAt};
 
 use super::{Load, Measured, in_words, measured};
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::cli::measure::Latencies;
-use crate::consumer::{Consumer, StartAt};
+use crate::Context;
+use crate::exit::Failure;
+use crate::measure::Latencies;
 
 /// After the last send, this much time without a record of the measured interval ends the run.
 const IDLE: Duration = Duration::from_secs(1);

@@ -9,11 +9,11 @@ use clap::Args;
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::Instant;
+use waymark_client_core::ProducerRecord;
 
 use super::{Load, LoadArguments, Measured, measured};
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::record::ProducerRecord;
+use crate::Context;
+use crate::exit::Failure;
 
 /// Records a second.
 const RATE: u64 = 1000;
@@ -75,8 +75,9 @@ pub(super) async fn run(
         let record = ProducerRecord::new(Arc::clone(&load.topic));
         let record = record.partition(0).key("k").value(load.value(turn));
         let reported = Arc::clone(&acks);
-        let callback =
-            move |verdict: Result<_, crate::Error>| count_ack(&reported, verdict.is_ok());
+        let callback = move |verdict: Result<_, waymark_client_core::Error>| {
+            count_ack(&reported, verdict.is_ok())
+        };
         if producer.send_with_callback(record, callback).await.is_err() {
             count_ack(&acks, false);
         }

@@ -7,9 +7,9 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Load, LoadArguments, Measured, in_words, measured, seconds};
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::cli::measure::Latencies;
+use crate::Context;
+use crate::exit::Failure;
+use crate::measure::Latencies;
 
 /// Records of the first seconds are not counted.
 const WARM_UP: Duration = Duration::from_secs(2);

@@ -20,14 +20,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
+use waymark_client_core::{Client, ErrorCode, NewTopic, Producer};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::measure::Latencies;
-use crate::admin::NewTopic;
-use crate::client::Client;
-use crate::error::ErrorCode;
-use crate::producer::Producer;
 use waymark_proto::environment::Random;
 
 /// The number of distinct values, used in turn; a power of two.
@@ -205,8 +202,8 @@ impl Load {
         self.keys.slice(at..at + KEY)
     }
 
-    fn record(&self, turn: u64) -> crate::ProducerRecord {
-        crate::ProducerRecord::new(std::sync::Arc::clone(&self.topic))
+    fn record(&self, turn: u64) -> waymark_client_core::ProducerRecord {
+        waymark_client_core::ProducerRecord::new(std::sync::Arc::clone(&self.topic))
             .partition(self.partition(turn))
             .key(self.key(turn))
             .value(self.value(turn))

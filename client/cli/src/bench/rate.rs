@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use clap::Args;
 use tokio::time::Instant;
+use waymark_client_core::Producer;
 
 use super::throughput::{Account, WARM_UP};
 use super::{Load, LoadArguments, Measured, end_to_end, seconds};
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::producer::Producer;
+use crate::Context;
+use crate::exit::Failure;
 
 /// A record that is due within this time is sent immediately.
 const CLOSE: Duration = Duration::from_micros(50);
@@ -69,7 +69,8 @@ async fn send(
             break;
         }
         let reported = Arc::clone(&account);
-        let callback = move |verdict: Result<_, crate::Error>| reported.verdict(due, &verdict);
+        let callback =
+            move |verdict: Result<_, waymark_client_core::Error>| reported.verdict(due, &verdict);
         let record = load.record(turn);
         let record = if arguments.end_to_end { record.key(end_to_end::key(start)) } else { record };
         if let Err(error) = producer.send_with_callback(record, callback).await {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 use tokio::time::Instant;
+use waymark_client_core::StartAt;
 
 use super::{LoadArguments, Measured, measured, seconds};
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::cli::measure::{per_second, whole};
-use crate::consumer::StartAt;
+use crate::Context;
+use crate::exit::Failure;
+use crate::measure::{per_second, whole};
 
 /// After the last known record, this much idle time ends the run.
 const IDLE: Duration = Duration::from_millis(500);
@@ -37,7 +37,7 @@ pub(super) async fn run(
     ];
     let (client, config) = context.global.connect_consumer(&settings).await?;
     let topic = arguments.load.topic.as_str();
-    let partitions = crate::cli::consume::partition_count(&client, topic).await?;
+    let partitions = crate::consume::partition_count(&client, topic).await?;
     let consumer = client.consumer(config)?;
     // A slow bucket makes a reader idle before the end.
     let ends = consumer.end_offsets((0..partitions).map(|partition| (topic, partition))).await?;

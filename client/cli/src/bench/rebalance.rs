@@ -14,17 +14,15 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
+use waymark_client_core::{
+    Client, Consumer, ConsumerConfig, GroupReset, OffsetReset, OffsetSpec, ResetTo,
+};
 
 use self::delivery_checker::{DeliveryChecker, LiveReset};
 use super::{Load, LoadArguments, Measured, in_words, measured, seconds};
-use crate::admin::{GroupReset, ResetTo};
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::cli::measure::Latencies;
-use crate::client::Client;
-use crate::config::{ConsumerConfig, OffsetReset};
-use crate::consumer::Consumer;
-use crate::record::OffsetSpec;
+use crate::Context;
+use crate::exit::Failure;
+use crate::measure::Latencies;
 use waymark_proto::environment::Random;
 
 /// A member's poll timeout.
@@ -189,7 +187,7 @@ async fn reset(client: &Client, group: &str, book: &BenchShared) -> Result<(), F
     book.lock().reset = Some(LiveReset { asked, targets: None, went_on: BTreeMap::new() });
     let back = GroupReset::all(ResetTo::Shift(-RESET_BY));
     let done = client.admin().reset_group_offsets(group, &back).await?;
-    let target = |moved: &crate::admin::OffsetResetResult| {
+    let target = |moved: &waymark_client_core::OffsetResetResult| {
         (moved.at.partition, moved.after.unwrap_or_default())
     };
     if let Some(reset) = &mut book.lock().reset {
@@ -207,12 +205,12 @@ fn choose(random: &Random, among: usize) -> usize {
 /// acknowledged.
 async fn send(
     load: Arc<Load>,
-    producer: crate::Producer,
+    producer: waymark_client_core::Producer,
     rate: u32,
     stopped: watch::Receiver<bool>,
 ) -> Result<u64, Failure> {
     let start = Instant::now();
-    let refused: Arc<Mutex<Option<crate::Error>>> = Arc::default();
+    let refused: Arc<Mutex<Option<waymark_client_core::Error>>> = Arc::default();
     let mut turn = 0_u64;
     while !*stopped.borrow() {
         let due = start + Duration::from_nanos(turn * 1_000_000_000 / u64::from(rate.max(1)));
@@ -220,7 +218,7 @@ async fn send(
             sleep_until(due).await;
         }
         let reported = Arc::clone(&refused);
-        let callback = move |verdict: Result<_, crate::Error>| {
+        let callback = move |verdict: Result<_, waymark_client_core::Error>| {
             if let Err(error) = verdict {
                 *reported.lock() = Some(error);
             }

@@ -12,9 +12,9 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::{Load, LoadArguments, Measured, in_words, measured, megabytes, seconds};
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::cli::measure::{Latencies, per_second, whole};
+use crate::Context;
+use crate::exit::Failure;
+use crate::measure::{Latencies, per_second, whole};
 
 /// Acknowledgements of the first seconds are not counted.
 pub(super) const WARM_UP: Duration = Duration::from_secs(3);
@@ -62,7 +62,7 @@ impl Account {
         at > self.until
     }
 
-    pub(super) fn verdict<T>(&self, due: Instant, verdict: &Result<T, crate::Error>) {
+    pub(super) fn verdict<T>(&self, due: Instant, verdict: &Result<T, waymark_client_core::Error>) {
         if let Err(error) = verdict {
             if self.failed.fetch_add(1, Ordering::Relaxed) == 0 {
                 print_note!("produce: {error}");
@@ -106,7 +106,7 @@ pub(super) async fn run(
             break;
         }
         let reported = Arc::clone(&account);
-        let callback = move |verdict: Result<_, crate::Error>| {
+        let callback = move |verdict: Result<_, waymark_client_core::Error>| {
             drop(permit);
             reported.verdict(due, &verdict);
         };

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use waymark_client_core::internal::words;
+use waymark_client_core::{Admin, ShareGroupLag};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::exit::Failure;
 use super::partitions::ReadableEnd;
-use crate::ShareGroupLag;
-use crate::admin::{Admin, words};
 
 /// The time between two looks at the lag while records arrive.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);

@@ -11,9 +11,9 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use waymark_client_core::ShareRecord;
 
 use super::super::exit::Failure;
-use crate::ShareRecord;
 
 const SHELL: &str = "/bin/sh";
 /// After a signal, a command has this long to finish, and then this long to obey SIGTERM. The rest

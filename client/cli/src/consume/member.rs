@@ -2,6 +2,12 @@
 //! group assigns the partitions, and `reader` prints the records.
 
 use async_trait::async_trait;
+use waymark_client_core::internal::leave_notices_to_the_caller;
+use waymark_client_core::internal::words;
+use waymark_client_core::{
+    Client, ConsumerConfig, Notice, OwnedPartition, RebalanceContext, RebalanceListener,
+    Subscription, TopicPartition,
+};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::Context;
@@ -10,11 +16,6 @@ use super::super::offset_arg::OffsetArg;
 use super::arguments::ConsumeArguments;
 use super::partitions::{ends, partitions};
 use super::reader::{LAST_COMMIT, Printed, Reader, ended};
-use crate::admin::words;
-use crate::client::Client;
-use crate::config::ConsumerConfig;
-use crate::consumer::{Notice, OwnedPartition, RebalanceContext, RebalanceListener, Subscription};
-use crate::record::TopicPartition;
 
 pub(super) async fn run(
     arguments: ConsumeArguments,
@@ -41,7 +42,7 @@ pub(super) async fn run(
     }
     let (commits, quiet) = (arguments.commits(), arguments.quiet);
     let mut reader = Reader::new(client.consumer(config)?, client.admin(), arguments, ends);
-    Notice::leave_printing_to_the_caller();
+    leave_notices_to_the_caller();
     let printer = RebalancePrinter { printed: reader.printed.clone(), commits, quiet };
     reader.consumer.subscribe_with(subscription, printer).await?;
     let read = reader.read(context).await;

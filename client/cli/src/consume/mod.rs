@@ -18,13 +18,13 @@ mod share;
 pub(super) use arguments::ConsumeArguments;
 pub(super) use partitions::partition_count;
 
+use waymark_client_core::{
+    Client, Consumer, ConsumerConfig, OffsetReset, OffsetSpec, TopicPartition,
+};
+
 use super::Context;
 use super::exit::{Exit, Failure};
 use super::offset_arg::OffsetArg;
-use crate::client::Client;
-use crate::config::{ConsumerConfig, OffsetReset};
-use crate::consumer::Consumer;
-use crate::record::{OffsetSpec, TopicPartition};
 use partitions::{ends, partitions};
 use reader::{Reader, ended};
 

@@ -1,14 +1,10 @@
 //! The partitions that `consume` reads, and where their logs end.
 
+use waymark_client_core::{Client, ConsumerConfig, TopicPartition, internal};
 use waymark_proto::v1 as wire;
 
 use super::super::exit::Failure;
 use super::arguments::ConsumeArguments;
-use crate::client::Client;
-use crate::config::ConsumerConfig;
-use crate::record::TopicPartition;
-use crate::retry::Repeat;
-use crate::rpc;
 
 pub(super) async fn partitions(
     client: &Client,
@@ -23,11 +19,10 @@ pub(super) async fn partitions(
 }
 
 /// Returns a topic's partition count.
-pub(in crate::cli) async fn partition_count(client: &Client, topic: &str) -> Result<i32, Failure> {
-    let allowed = client.config().api_timeout;
-    let found = client.topic(&topic.into(), allowed).await;
+pub(crate) async fn partition_count(client: &Client, topic: &str) -> Result<i32, Failure> {
+    let found = internal::partition_count(client, topic).await;
     let found = found.map_err(|error| Failure::about_topic(topic, &error))?;
-    Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX))
+    Ok(i32::try_from(found).unwrap_or(i32::MAX))
 }
 
 /// The end of a partition for this consumer.
@@ -44,14 +39,7 @@ pub(super) async fn ends(
     partitions: &[TopicPartition],
     config: &ConsumerConfig,
 ) -> Result<Vec<ReadableEnd>, Failure> {
-    let query = &wire::OffsetQuery {
-        spec: wire::OffsetSpec::Latest.into(),
-        isolation: config.isolation().into(),
-        ..Default::default()
-    };
-    let found = client.call("listing offsets", Repeat::Harmless, |link, timeout| async move {
-        rpc::query_offsets(&link, partitions, query.clone(), timeout).await
-    });
+    let found = internal::readable_ends(client, partitions, config);
     let end = |(at, answer): (TopicPartition, wire::OffsetAnswer)| ReadableEnd {
         at,
         offset: answer.offset.unwrap_or(0),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use waymark_client_core::{Admin, ConsumerRecord};
 use waymark_proto::printable::printable_json;
 
 use super::super::exit::{Exit, Failure};
@@ -12,8 +13,6 @@ use super::super::reading::{
     Condition, RecordDecoder, SearchNotes, ShownAs, ShownPart, ShownRecord, hex,
 };
 use super::arguments::ConsumeArguments;
-use crate::admin::Admin;
-use crate::record::ConsumerRecord;
 
 /// So many records that are not decoded get a note each.
 const MOST_NOTES: u64 = 10;

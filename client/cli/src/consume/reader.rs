@@ -8,16 +8,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
+use waymark_client_core::{
+    Admin, Consumer, ConsumerRecord, Error, ErrorCode, OffsetAndMetadata, TopicPartition,
+};
 
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
 use super::arguments::ConsumeArguments;
 use super::partitions::ReadableEnd;
 use super::printer::RecordPrinter;
-use crate::admin::Admin;
-use crate::consumer::Consumer;
-use crate::error::{Error, ErrorCode};
-use crate::record::{ConsumerRecord, OffsetAndMetadata, TopicPartition};
 
 /// The poll timeout, after which the end condition and the commit timer are checked.
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_millis(200);

@@ -6,6 +6,10 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout};
+use waymark_client_core::internal::words::count;
+use waymark_client_core::{
+    Admin, Error, ErrorCode, ShareCommit, ShareConsumer, ShareRecord, Subscription,
+};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::Context;
@@ -17,11 +21,6 @@ use super::job_command::{JobCommand, JobEnd};
 use super::partitions::{ends, partitions};
 use super::printer::RecordPrinter;
 use super::reader::{LAST_COMMIT, LAST_LINES, POLL_TIMEOUT, ended};
-use crate::admin::Admin;
-use crate::admin::words::count;
-use crate::consumer::Subscription;
-use crate::error::{Error, ErrorCode};
-use crate::{ShareCommit, ShareConsumer, ShareRecord};
 
 /// The records of one poll.
 const MOST_LOCKED: u64 = 500;

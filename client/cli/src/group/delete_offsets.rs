@@ -2,15 +2,14 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::internal::words::count;
+use waymark_client_core::{Error, ErrorCode, GroupOffset};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::Context;
 use super::super::output::{rendered, table};
 use super::reset_target::Selection;
 use super::{EXIT_CODES, Exit, Failure, about};
-use crate::admin::words::count;
-use crate::error::{Error, ErrorCode};
-use crate::record::GroupOffset;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

@@ -4,6 +4,8 @@
 use clap::Args;
 use regex::Regex;
 use serde::Serialize;
+use waymark_client_core::internal::words::rfc3339;
+use waymark_client_core::{Admin, Error, ErrorCode, GroupDescription, GroupLag, GroupType};
 use waymark_proto::printable::printable;
 
 use super::super::Context;
@@ -12,10 +14,6 @@ use super::rows::{self, PartitionRow, Totals};
 use super::settings::{SettingsOutput, note_kept_settings};
 use super::shares::{detailed_lag, types_of};
 use super::{EXIT_CODES, Exit, Failure, about, select_groups};
-use crate::GroupType;
-use crate::admin::words::rfc3339;
-use crate::admin::{Admin, GroupDescription, GroupLag};
-use crate::error::{Error, ErrorCode};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

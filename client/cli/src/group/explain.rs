@@ -1,12 +1,12 @@
 //! The command `group explain`: gathers the facts. `admin::explain` makes the explanation.
 
 use clap::Args;
+use waymark_client_core::explain::{Explanation, Facts};
 
 use super::super::Context;
 use super::super::moment::{MOMENTS, Moment};
 use super::shares::is_share;
 use super::{EXIT_CODES, Exit, Failure, about};
-use crate::admin::{Explanation, Facts};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

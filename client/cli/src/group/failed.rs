@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::internal::words::{count, rfc3339};
+use waymark_client_core::{FailedJob, FailedJobSelection, FailedJobs, LetterCause};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::Context;
@@ -11,8 +13,6 @@ use super::super::output::{or_dash, printable, rendered, table};
 use super::super::reading::{JsonRecord, RecordDecoder, ShownPart, ShownRecord};
 use super::redrive::{note_unwritten, refused, unwritten_letters};
 use super::{EXIT_CODES, Exit, Failure};
-use crate::admin::words::{count, rfc3339};
-use crate::{FailedJob, FailedJobSelection, FailedJobs, LetterCause};
 
 /// A table shows so many characters of a key or a value.
 const PREVIEW_LENGTH: usize = 60;
@@ -63,7 +63,10 @@ pub(super) async fn run(
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
     let admin = context.global.connect().await?.admin();
-    let selection = FailedJobSelection { topic, skip, limit, ..FailedJobSelection::default() };
+    let mut selection = FailedJobSelection::default();
+    selection.topic = topic;
+    selection.skip = skip;
+    selection.limit = limit;
     let waiting = unwritten_letters(&admin, &group).await?;
     let found = admin.failed_jobs(&group, &selection).await;
     let found = found.map_err(|error| refused(&group, &error))?;

@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde_json::Value;
-
-use crate::record::TopicPartition;
+use waymark_client_core::TopicPartition;
 
 /// The help text for the file formats.
 pub(super) const FILES: &str = "a line each, as CSV [group,]topic,partition,offset or as JSON {\"topic\":…,\"partition\":…,\"offset\":…}; or the JSON of group describe";
@@ -291,10 +290,10 @@ mod tests {
     /// The output of `kafka-consumer-groups` 4.4.0: of `--reset-offsets` with `--export` for all
     /// groups and for one, of `--reset-offsets` alone, and of `--describe`.
     const OF_KAFKA: [&str; 4] = [
-        include_str!("../../../tests/data/kafka-consumer-groups/all-groups.csv"),
-        include_str!("../../../tests/data/kafka-consumer-groups/one-group.csv"),
-        include_str!("../../../tests/data/kafka-consumer-groups/reset.txt"),
-        include_str!("../../../tests/data/kafka-consumer-groups/describe.txt"),
+        include_str!("../../tests/data/kafka-consumer-groups/all-groups.csv"),
+        include_str!("../../tests/data/kafka-consumer-groups/one-group.csv"),
+        include_str!("../../tests/data/kafka-consumer-groups/reset.txt"),
+        include_str!("../../tests/data/kafka-consumer-groups/describe.txt"),
     ];
 
     #[test]

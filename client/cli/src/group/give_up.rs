@@ -2,11 +2,11 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::TopicPartition;
 
 use super::super::Context;
 use super::super::output::printable;
 use super::{EXIT_CODES, Exit, Failure};
-use crate::record::TopicPartition;
 
 #[derive(Debug, Clone, Args, Serialize)]
 #[command(after_help = EXIT_CODES)]

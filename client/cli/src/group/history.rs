@@ -2,14 +2,14 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::OffsetHistory;
+use waymark_client_core::internal::words::rfc3339;
 
 use super::super::Context;
 use super::super::moment::{MOMENTS, Moment};
 use super::super::output::{or_dash, printable, rendered, table};
 use super::reset_target::{Selection, partitions_of};
 use super::{EXIT_CODES, Exit, Failure, about};
-use crate::admin::OffsetHistory;
-use crate::admin::words::rfc3339;
 use crate::json::{ChangeRow, change_row};
 
 #[derive(Debug, Clone, Args)]

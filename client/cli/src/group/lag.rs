@@ -3,6 +3,7 @@
 use clap::Args;
 use futures::{StreamExt as _, stream};
 use regex::Regex;
+use waymark_client_core::{Admin, Result};
 use waymark_proto::printable::printable;
 
 use super::super::Context;
@@ -10,8 +11,6 @@ use super::super::output::{rendered, table};
 use super::rows;
 use super::shares::{detailed_lag, types_of};
 use super::{EXIT_CODES, Exit, Failure, about, select_groups};
-use crate::admin::Admin;
-use crate::error::Result;
 pub(super) use crate::json::LagOutput;
 use crate::json::lag_output;
 

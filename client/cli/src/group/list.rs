@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use clap::{Args, ValueEnum};
 use regex::Regex;
 use serde::Serialize;
+use waymark_client_core::{GroupFilter, GroupListings, GroupState, GroupType};
 
 use super::super::Context;
 use super::super::output::{listed, or_dash, rendered, table};
 use super::{EXIT_CODES, Exit, Failure};
-use crate::GroupType;
-use crate::admin::{GroupFilter, GroupListings, GroupState};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

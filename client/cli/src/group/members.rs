@@ -2,13 +2,13 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::GroupMember;
+use waymark_client_core::internal::words::{millis, partitions, rfc3339, span};
 
 use super::super::Context;
 use super::super::output::{or_dash, printable, rendered, table};
 use super::shares::is_share;
 use super::{EXIT_CODES, Exit, Failure, about};
-use crate::admin::GroupMember;
-use crate::admin::words::{millis, partitions, rfc3339, span};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

@@ -30,13 +30,12 @@ mod watch;
 
 use clap::Subcommand;
 use regex::Regex;
+use waymark_client_core::{Admin, Error, ErrorCode, GroupFilter};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::listed;
-use crate::admin::{Admin, GroupFilter};
-use crate::error::{Error, ErrorCode};
 pub(super) use settings::AUTO_OFFSET_RESET;
 
 /// The commands about groups.

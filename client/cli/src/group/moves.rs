@@ -2,6 +2,10 @@
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
+use waymark_client_core::internal::words::count;
+use waymark_client_core::{
+    Client, GroupReset, GroupResetResult, GroupRestore, OffsetResetResult, ResetScope, ResetTo,
+};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::Context;
@@ -15,11 +19,6 @@ use super::reset_target::{
 use super::restored::{self, CopyOptions};
 use super::shares::{create_for_reset, is_share};
 use super::{EXIT_CODES, Exit, Failure, about};
-use crate::admin::words::count;
-use crate::admin::{
-    GroupReset, GroupResetResult, GroupRestore, OffsetResetResult, ResetScope, ResetTo,
-};
-use crate::client::Client;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES, group = ArgGroup::new("where").required(true).args(["to", "shift", "from_file"]))]
@@ -172,7 +171,7 @@ async fn of_group(client: &Client, other: &str) -> Result<Vec<(ResetScope, Reset
         let advice = format!("group {other:?} has no committed offsets");
         return Err(Failure::new(Exit::Refused, advice));
     }
-    let target = |offset: crate::GroupOffset| {
+    let target = |offset: waymark_client_core::GroupOffset| {
         (ResetScope::Partition(offset.at), ResetTo::Offset(offset.position.offset))
     };
     Ok(committed.into_iter().map(target).collect())

@@ -2,15 +2,13 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::internal::words::count;
+use waymark_client_core::{Admin, CopyAction, Error, RedriveOptions, RedriveReport};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::Context;
 use super::super::output::{printable, rendered, table};
 use super::{EXIT_CODES, Exit, Failure, about};
-use crate::admin::Admin;
-use crate::admin::words::count;
-use crate::error::Error;
-use crate::{CopyAction, RedriveOptions, RedriveReport};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -62,7 +60,9 @@ pub(super) async fn run(
     };
     let admin = context.global.connect().await?.admin();
     let patience = context.global.timeout;
-    let options = RedriveOptions { dry_run, topic, patience, letter, copies };
+    let mut options = RedriveOptions::default().dry_run(dry_run).patience(patience).copies(copies);
+    options.topic = topic;
+    options.letter = letter;
     let waiting = if letter.is_none() { unwritten_letters(&admin, &group).await? } else { 0 };
     let report = admin.redrive_in_steps(&group, options).await;
     let report = report.map_err(|failed| refused(&group, &failed.error).after(failed.done))?;

@@ -3,13 +3,12 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::{ErrorCode, MembersToRemove};
 
 use super::super::Context;
 use super::super::output::{or_dash, printable};
 use super::settings::note_kept_settings;
 use super::{EXIT_CODES, Exit, Failure, about};
-use crate::admin::MembersToRemove;
-use crate::error::ErrorCode;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::str::FromStr;
 
+use waymark_client_core::internal::words;
+use waymark_client_core::{Client, ResetScope, ResetTo, TopicPartition};
+
 use super::super::consume::partition_count;
 use super::super::moment::{Moment, compact_date, unix_time};
 use super::Failure;
-use crate::admin::{ResetScope, ResetTo, words};
-use crate::client::Client;
-use crate::record::TopicPartition;
 
 /// The help text for a reset target.
 pub(super) const TARGET_FORMS: &str = "earliest, latest, an offset from 0, or a time: RFC 3339, local time without a zone, a duration ago such as 90m, or time:T with T in Unix seconds or ms, or a date such as 20260131";

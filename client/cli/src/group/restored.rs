@@ -7,8 +7,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use clap::Args;
+use waymark_client_core::internal::record_partition;
+use waymark_client_core::internal::words::{count, listed};
+use waymark_client_core::{
+    Client, ConsumerConfig, ErrorCode, OffsetReset, OffsetSpec, ResetScope, ResetTo, StartAt,
+    TopicPartition,
+};
 use waymark_proto::suggested_command::shell_word;
 
 use super::super::consume::partition_count;
@@ -16,13 +21,6 @@ use super::super::input::{self, RecordEnd, RecordInput};
 use super::super::produce::json;
 use super::file::SavedOffset;
 use super::{Exit, Failure};
-use crate::admin::words::{count, listed};
-use crate::admin::{ResetScope, ResetTo};
-use crate::client::Client;
-use crate::config::{ConsumerConfig, OffsetReset};
-use crate::consumer::StartAt;
-use crate::error::ErrorCode;
-use crate::record::{OffsetSpec, TopicPartition};
 
 /// The largest record that any topic takes.
 const LARGEST_RECORD: usize = 16 << 20;
@@ -219,7 +217,7 @@ impl Export {
     ) -> Result<(), String> {
         let record = &found.record;
         let (Some(topic), Some(partition), Some(offset)) =
-            (found.from_topic.as_str(), record.partition, found.from_offset)
+            (found.from_topic.as_str(), record_partition(record), found.from_offset)
         else {
             return Err("offsets cannot be translated without each record's topic, partition and offset; reset with --topic TOPIC --to TIME instead".to_owned());
         };
@@ -245,7 +243,7 @@ impl Export {
         seen.records += 1;
         seen.consumed += i64::from(seen.committed.is_some_and(|committed| offset < committed));
         seen.last_offset = offset;
-        seen.last_checksum = checksum(record.key.as_ref(), record.value.as_ref());
+        seen.last_checksum = checksum(record.key_bytes(), record.value_bytes());
         Ok(())
     }
 
@@ -310,7 +308,9 @@ impl Export {
                     if record.offset != seen.records - 1 {
                         continue;
                     }
-                    if checksum(record.key.as_ref(), record.value.as_ref()) != seen.last_checksum {
+                    if checksum(record.key.as_deref(), record.value.as_deref())
+                        != seen.last_checksum
+                    {
                         let why =
                             format!("the last of them is not at offset {}; {again}", record.offset);
                         return Err(refused(&at, seen, &why));
@@ -329,6 +329,6 @@ impl Export {
 }
 
 /// Leaves out the timestamp and the headers, which a restore may change.
-fn checksum(key: Option<&Bytes>, value: Option<&Bytes>) -> u32 {
+fn checksum(key: Option<&[u8]>, value: Option<&[u8]>) -> u32 {
     [key, value].into_iter().flatten().fold(0, |sum, bytes| crc32c::crc32c_append(sum, bytes))
 }

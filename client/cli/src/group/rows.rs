@@ -1,7 +1,8 @@
 //! The partition rows that `describe`, `lag` and `watch` print. Unknown is distinct from zero.
 
+use waymark_client_core::internal::words::span;
+
 use super::super::output::{or_dash, rendered, table};
-use crate::admin::words::span;
 use crate::json::UnfinishedRecords;
 pub(super) use crate::json::{PartitionRow, Totals};
 

@@ -2,16 +2,15 @@
 
 use clap::Args;
 use serde::Serialize;
+use waymark_client_core::{Admin, ConfigChange, GroupSettings, GroupType};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::output::{or_dash, printable, rendered, table};
 use super::super::{Context, topic_setting};
 use super::shares::type_of;
 use super::{EXIT_CODES, Exit, Failure};
-use crate::admin::{Admin, ConfigChange};
-use crate::{GroupSettings, GroupType};
 
-pub(in crate::cli) const AUTO_OFFSET_RESET: &str = "share.auto.offset.reset";
+pub(crate) const AUTO_OFFSET_RESET: &str = "share.auto.offset.reset";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::GroupType;
-use crate::admin::{Admin, GroupLag, GroupReset, ResetScope};
-use crate::client::Client;
-use crate::config::ConsumerConfig;
-use crate::consumer::Subscription;
-use crate::error::{ErrorCode, Result};
+use waymark_client_core::{
+    Admin, Client, ConsumerConfig, ErrorCode, GroupLag, GroupReset, GroupType, ResetScope, Result,
+    Subscription,
+};
+
 use crate::json::{LagOutput, lag_output, share_lag_output};
 
 /// Returns the type of a group, or `None` if it does not exist.

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use clap::Args;
+use waymark_client_core::Admin;
+use waymark_client_core::internal::words::rfc3339;
 
 use super::super::Context;
 use super::lag::{LagOutput, query_lag, summary};
 use super::{EXIT_CODES, Exit, Failure, about};
-use crate::admin::Admin;
-use crate::admin::words::rfc3339;
 
 /// Moves the cursor home and clears to the end, so that the next frame replaces the last.
 const HOME: &[u8] = b"\x1b[H\x1b[J";

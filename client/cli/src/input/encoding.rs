@@ -1,7 +1,7 @@
 //! Recognises the encoding and the line end of text by its bytes. Never reads a file.
 
 /// The prefix that Windows writes before UTF-8 text.
-pub(in crate::cli) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The number of bytes by which UTF-16 without a byte-order mark is recognised.
 const SAMPLE: usize = 256;
@@ -27,7 +27,7 @@ pub(super) fn has_inner_return(bytes: &[u8]) -> bool {
 
 /// Returns the characters of a line with the index of their first byte. A byte that is not part of
 /// valid UTF-8 is one character, that of Windows-1252.
-pub(in crate::cli) fn characters(line: &[u8]) -> impl Iterator<Item = (usize, char)> + '_ {
+pub(crate) fn characters(line: &[u8]) -> impl Iterator<Item = (usize, char)> + '_ {
     let single = |byte: &u8| {
         let special = usize::from(*byte).checked_sub(0x80).and_then(|at| WINDOWS_1252.get(at));
         (1, special.copied().unwrap_or(char::from(*byte)))

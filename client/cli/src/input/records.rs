@@ -17,7 +17,7 @@ const READ_AHEAD: usize = 256 << 10;
 
 /// The record delimiter. The end of the input also ends a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::cli) enum RecordEnd {
+pub(crate) enum RecordEnd {
     /// A line feed, or the carriage return of text that has no line feed.
     OfLine,
     /// The end of a line, or of an object that is formatted over several lines. The input may be
@@ -31,7 +31,7 @@ pub(in crate::cli) enum RecordEnd {
 
 /// The input, record by record.
 #[derive(Debug)]
-pub(in crate::cli) struct RecordInput {
+pub(crate) struct RecordInput {
     file: File,
     decoder: Option<WideDecoder>,
     /// The bytes that have been read and belong to no record yet.
@@ -43,21 +43,17 @@ pub(in crate::cli) struct RecordInput {
     /// The maximum record size in bytes. A longer record is rejected before it exhausts memory.
     longest: usize,
     /// The number of bytes left when the input was opened, if known.
-    pub(in crate::cli) size: Option<u64>,
+    pub(crate) size: Option<u64>,
     /// Bytes read.
-    pub(in crate::cli) read: u64,
+    pub(crate) read: u64,
     /// The number of lines, or of other separated parts, taken so far.
     taken: u64,
     /// The number of the line or part at which the latest record begins.
-    pub(in crate::cli) number: u64,
+    pub(crate) number: u64,
 }
 
 impl RecordInput {
-    pub(in crate::cli) fn open(
-        path: &Path,
-        end: RecordEnd,
-        longest: usize,
-    ) -> Result<Self, Failure> {
+    pub(crate) fn open(path: &Path, end: RecordEnd, longest: usize) -> Result<Self, Failure> {
         let mut file = open(path)?;
         let position = file.stream_position().unwrap_or(0);
         let about = file.metadata().ok().filter(std::fs::Metadata::is_file);
@@ -82,7 +78,7 @@ impl RecordInput {
     }
 
     /// Reads the bytes of the next record.
-    pub(in crate::cli) async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         self.number = self.taken + 1;
         if self.taken == 0 && self.end != RecordEnd::OfInput {
             self.recognise().await?;
@@ -224,7 +220,7 @@ impl RecordInput {
     }
 
     /// Names a record for messages: `line 3` or `record 3`.
-    pub(in crate::cli) fn location(&self, number: u64) -> String {
+    pub(crate) fn location(&self, number: u64) -> String {
         let what = if self.is_by_line() { "line" } else { "record" };
         format!("{what} {number}")
     }

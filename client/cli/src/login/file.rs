@@ -13,7 +13,7 @@ use tokio::fs::{self, DirBuilder, File, OpenOptions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep};
 
-use crate::cli::exit::{Exit, Failure};
+use crate::exit::{Exit, Failure};
 use crate::oidc::{OidcSettings, OidcTokens};
 
 const MOST_BYTES: u64 = 2 << 20;
@@ -29,7 +29,7 @@ struct StoredLogin {
 }
 
 #[derive(Debug, Clone)]
-pub(in crate::cli) struct LoginFile {
+pub(crate) struct LoginFile {
     pub(super) settings: OidcSettings,
     pub(super) path: PathBuf,
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use waymark_proto::http_client::ProxySettings;
 
 use super::file::LoginFile;
-use crate::cli::exit::Failure;
+use crate::exit::Failure;
 use crate::oidc::OidcSettings;
 
 const PREFIX: &str = "oidc.";

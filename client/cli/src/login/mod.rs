@@ -9,14 +9,13 @@ use std::sync::Arc;
 
 use clap::Subcommand;
 use serde_json::json;
+use waymark_client_core::{AclOperation, AclResource, ClientConfig};
 
 use self::file::LoginFile;
 pub(super) use self::renewal::ClientSettings;
 pub use self::renewal::{client_config, finish_renewal};
 use super::Context;
 use super::exit::{Exit, Failure};
-use crate::admin::{AclOperation, AclResource};
-use crate::config::ClientConfig;
 use crate::oidc::{LoginHeaders, OidcError, OidcProvider, OidcTokens};
 
 /// The commands about the login of a person.

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::sleep;
+use waymark_client_core::ClientConfig;
 use waymark_proto::environment::{Clock as _, SystemClock};
 
 use super::file::{LoginFile, logged_out};
 use super::keys::take_login;
-use crate::cli::exit::Failure;
-use crate::config::ClientConfig;
+use crate::exit::Failure;
 use crate::oidc::{LoginHeaders, OidcError, OidcProvider, OidcTokens};
 
 /// Timers stop while a laptop sleeps, so the wall clock is read this often.
@@ -27,18 +27,18 @@ pub async fn finish_renewal() {
 }
 
 /// The settings of a command's client, with those of a login taken apart.
-pub(in crate::cli) struct ClientSettings {
-    pub(in crate::cli) pairs: Vec<(String, String)>,
+pub(crate) struct ClientSettings {
+    pub(crate) pairs: Vec<(String, String)>,
     pub(super) login: Option<LoginFile>,
 }
 
 impl ClientSettings {
-    pub(in crate::cli) fn of(mut pairs: Vec<(String, String)>) -> Result<Self, Failure> {
+    pub(crate) fn of(mut pairs: Vec<(String, String)>) -> Result<Self, Failure> {
         Ok(Self { login: take_login(&mut pairs)?, pairs })
     }
 
     /// Lets clients of this configuration send the login's token, if the settings name a login.
-    pub(in crate::cli) async fn add_login(&self, config: &mut ClientConfig) -> Result<(), Failure> {
+    pub(crate) async fn add_login(&self, config: &mut ClientConfig) -> Result<(), Failure> {
         let Some(file) = &self.login else { return Ok(()) };
         let (tokens, headers) = (fresh_tokens(file).await?, Arc::new(LoginHeaders::default()));
         headers.present(&tokens);

@@ -2,12 +2,11 @@
 
 use indicatif::HumanBytes;
 use serde::Serialize;
+use waymark_client_core::{Admin, ErrorCode, NodeLayout, NodePhase, PoolLayout};
 
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
 use super::super::output::{listed, or_dash, rendered, table};
-use crate::admin::{Admin, NodeLayout, NodePhase, PoolLayout};
-use crate::error::ErrorCode;
 
 #[derive(Debug, Serialize)]
 struct ClusterOutput {
@@ -31,7 +30,7 @@ struct NodeOutput {
     free_bytes: Option<u64>,
 }
 
-pub(in crate::cli) async fn run(admin: &Admin, context: &mut Context<'_>) -> Result<Exit, Failure> {
+pub(crate) async fn run(admin: &Admin, context: &mut Context<'_>) -> Result<Exit, Failure> {
     let cluster = admin.describe_cluster().await?;
     let nodes = cluster.nodes.into_iter().map(|node| NodeOutput {
         node_id: node.node_id,
@@ -98,7 +97,7 @@ impl ClusterOutput {
         }
         let mut lines =
             vec![format!("cluster {}", or_dash(self.cluster_id.as_ref())), rendered(&rows)];
-        for PoolLayout { replication, target, shards, changing_shards } in &self.pools {
+        for PoolLayout { replication, target, shards, changing_shards, .. } in &self.pools {
             let change = match changing_shards {
                 0 => String::new(),
                 count => format!(", of which {count} have yet to change to {target}"),

@@ -1,11 +1,11 @@
 //! `cluster declare-lost`: shows what the loss of a node's disk costs, and accepts it on request.
 
 use serde::Serialize;
+use waymark_client_core::{Admin, ClusterChange, ShardLoss};
 
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
 use super::super::output::{listed, printable};
-use crate::admin::{Admin, ClusterChange, ShardLoss};
 
 #[derive(Debug, Serialize)]
 struct DeclarationOutput {

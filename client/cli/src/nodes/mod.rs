@@ -16,11 +16,11 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
 use serde::Serialize;
+use waymark_client_core::{Admin, ClusterChange, ClusterLayout};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::size_arg;
-use crate::admin::{Admin, ClusterChange, ClusterLayout};
 use replication::Untouched;
 use state::state_of;
 pub(super) use topics::TopicMoveCommand;

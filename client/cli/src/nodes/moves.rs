@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use indicatif::HumanBytes;
 use tokio::time::sleep;
+use waymark_client_core::internal::prefer_another_node;
+use waymark_client_core::{
+    Admin, ClusterLayout, ErrorClass, MoveStatus, PartitionMoveStage, PartitionMoveStatus,
+};
 
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
 use super::super::output::{listed, or_dash, rendered, table};
-use crate::admin::{Admin, ClusterLayout, MoveStatus, PartitionMoveStage, PartitionMoveStatus};
-use crate::error::ErrorClass;
 
 /// Nodes report their progress once a second.
 const REDRAW: Duration = Duration::from_secs(1);
@@ -46,7 +48,7 @@ pub(super) async fn next_layout(
 ) -> Result<ClusterLayout, Failure> {
     // The obstacle may be that the answering node is cut off.
     if !last.obstacles.is_empty() {
-        admin.prefer_another_node();
+        prefer_another_node(admin);
     }
     loop {
         sleep(pause).await;

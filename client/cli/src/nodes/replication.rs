@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use waymark_client_core::internal::words::{count, listed};
+use waymark_client_core::{Admin, ClusterLayout};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::exit::Failure;
-use crate::admin::words::{count, listed};
-use crate::admin::{Admin, ClusterLayout};
 
 /// The number of topics that a sentence names.
 const NAMED_TOPICS: usize = 5;

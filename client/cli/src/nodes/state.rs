@@ -1,10 +1,11 @@
 //! Says in a sentence how far a change has come.
 
+use waymark_client_core::internal::leaving_nodes;
+use waymark_client_core::{ClusterChange, ClusterLayout, NodePhase};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::output::listed;
 use super::moves;
-use crate::admin::{ClusterChange, ClusterLayout, NodePhase};
 
 pub(super) fn state_of(change: &ClusterChange, layout: &ClusterLayout) -> String {
     let is_done = change.is_done(layout);
@@ -26,7 +27,7 @@ pub(super) fn state_of(change: &ClusterChange, layout: &ClusterLayout) -> String
             }
         }
         ClusterChange::Remove(_) | ClusterChange::Replace { .. } | ClusterChange::Resize(_) => {
-            let nodes: Vec<i32> = change.leaving(layout).map(|it| it.node_id).collect();
+            let nodes: Vec<i32> = leaving_nodes(change, layout).map(|it| it.node_id).collect();
             let state = if is_done {
                 "removed, and may stop for good"
             } else {

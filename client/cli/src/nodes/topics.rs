@@ -1,9 +1,9 @@
 //! `topic spread|replication|move|cancel`: the changes that move a topic's partitions.
 
 use clap::{Subcommand, value_parser};
+use waymark_client_core::ClusterChange;
 
 use super::ChangeOptions;
-use crate::admin::ClusterChange;
 
 /// The commands that move partitions.
 #[derive(Debug, Clone, Subcommand)]

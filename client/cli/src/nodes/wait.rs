@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use tokio::time::{Instant, timeout};
+use waymark_client_core::internal::{leaving_nodes, partition_moves};
+use waymark_client_core::{
+    Admin, ClusterChange, ClusterLayout, ErrorClass, MoveReason, MoveStatus, NodePhase,
+};
 
 use super::super::exit::{Exit, Failure};
 use super::moves::{WorkLeft, next_layout, notes};
 use super::state::state_of;
-use crate::admin::{Admin, ClusterChange, ClusterLayout, MoveReason, MoveStatus, NodePhase};
-use crate::error::ErrorClass;
 
 const POLL: Duration = Duration::from_millis(500);
 /// The time between two lines of progress in a log.
@@ -62,7 +64,7 @@ pub(super) async fn check_outcome(admin: &Admin, change: &ClusterChange) -> Resu
             format!("the moves have ended, but `waymark topic describe` may show another outcome than you asked for, because {error}"),
         ),
     })?;
-    if change.partition_moves(&layout).any(|moving| moving.id.is_none()) {
+    if partition_moves(change, &layout).any(|moving| moving.id.is_none()) {
         let why = "the moves were cancelled or replaced: see `waymark cluster history`";
         return Err(Failure::new(Exit::Refused, why));
     }
@@ -79,8 +81,7 @@ fn is_taken_back(change: &ClusterChange, layout: &ClusterLayout) -> bool {
             ClusterChange::Replication { from, to } => {
                 layout.pools.iter().any(|it| it.replication == from && it.target != to)
             }
-            _ => change
-                .leaving(layout)
+            _ => leaving_nodes(change, layout)
                 .any(|it| !matches!(it.phase, NodePhase::Leaving | NodePhase::Removed)),
         }
 }
@@ -90,7 +91,7 @@ fn awaited<'a>(change: &ClusterChange, layout: &'a ClusterLayout) -> Vec<&'a Mov
     let is_awaited = |it: &&MoveStatus| match change {
         ClusterChange::Add(_) | ClusterChange::Balance { .. } => true,
         ClusterChange::Replication { .. } => it.reason == MoveReason::Replication,
-        _ => change.leaving(layout).any(|node| it.from.contains(&node.node_id)),
+        _ => leaving_nodes(change, layout).any(|node| it.from.contains(&node.node_id)),
     };
     layout.moves.iter().filter(is_awaited).collect()
 }
@@ -115,12 +116,12 @@ impl ChangeProgress {
     }
 
     fn show(&mut self, change: &ClusterChange, layout: &ClusterLayout) {
-        let obstacles = notes(layout, change.partition_moves(layout));
+        let obstacles = notes(layout, partition_moves(change, layout));
         for obstacle in obstacles.iter().filter(|obstacle| !self.obstacles.contains(obstacle)) {
             self.note(&format!("note: {obstacle}"));
         }
         self.obstacles = obstacles;
-        let work = WorkLeft::of(awaited(change, layout), change.partition_moves(layout));
+        let work = WorkLeft::of(awaited(change, layout), partition_moves(change, layout));
         let message = if work.moves == 0 { state_of(change, layout) } else { work.to_string() };
         if self.bar.is_hidden() && Instant::now() >= self.next_line {
             self.note(&message);

@@ -8,10 +8,11 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
+use waymark_client_core::internal::RecordFields;
+use waymark_client_core::{Header, ProducerRecord};
 
 use super::super::input::BYTE_ORDER_MARK;
 use super::super::reading::{Branches, PartNames};
-use crate::record::{Header, ProducerRecord};
 
 /// A byte takes at most six bytes in JSON, as `\u0000`. `JSON_ROOM` allows for field names and
 /// numbers.
@@ -20,10 +21,10 @@ const JSON_ROOM: usize = 4 << 10;
 
 /// A record of an export, with its origin as far as the line names it.
 #[derive(Debug)]
-pub(in crate::cli) struct ExportedRecord {
-    pub(in crate::cli) record: ProducerRecord,
-    pub(in crate::cli) from_topic: Value,
-    pub(in crate::cli) from_offset: Option<i64>,
+pub(crate) struct ExportedRecord {
+    pub(crate) record: ProducerRecord,
+    pub(crate) from_topic: Value,
+    pub(crate) from_offset: Option<i64>,
     /// For its key and its value.
     pub(super) names: [PartNames; 2],
 }
@@ -88,15 +89,12 @@ fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<&'de RawValue>, 
 }
 
 /// Returns the length of the longest line that a record of this size can take.
-pub(in crate::cli) const fn longest_line(record_bytes: usize) -> usize {
+pub(crate) const fn longest_line(record_bytes: usize) -> usize {
     record_bytes * JSON_BYTE + JSON_ROOM
 }
 
 /// Like [`parse`], for a line that no schema encodes.
-pub(in crate::cli) fn exported(
-    topic: &Arc<str>,
-    line: &[u8],
-) -> Result<Option<ExportedRecord>, String> {
+pub(crate) fn exported(topic: &Arc<str>, line: &[u8]) -> Result<Option<ExportedRecord>, String> {
     parse(topic, line, WithSchema::default())
 }
 
@@ -123,20 +121,21 @@ pub(super) fn parse(
         return Err("it was not decoded, so no schema can encode it: copy it without --decode and without a schema".to_owned());
     }
     let mut record = ProducerRecord::new(Arc::clone(topic));
-    record.partition = written.partition;
-    record.timestamp_ms = written.timestamp_ms;
+    let fields = RecordFields::of(&mut record);
+    *fields.partition = written.partition;
+    *fields.timestamp_ms = written.timestamp_ms;
     let key = text(written.key, written.key_schema_id, with_schema.key);
     let key = key.ok_or("its key is JSON and not text: encode it with --key-schema")?;
     let value = text(written.value, written.value_schema_id, with_schema.value);
     let value = value.ok_or("its value is JSON and not text: encode it with --schema")?;
-    record.key = bytes(key, written.key_hex)?;
-    record.value = bytes(value, written.value_hex)?;
+    *fields.key = bytes(key, written.key_hex)?;
+    *fields.value = bytes(value, written.value_hex)?;
     for header in written.headers {
         let key = match header.key_hex {
             Some(hex) => from_hex(&hex)?,
             None => bytes(header.key, None)?.ok_or("a header without a key")?,
         };
-        record.headers.push(Header { key, value: bytes(header.value, header.value_hex)? });
+        fields.headers.push(Header { key, value: bytes(header.value, header.value_hex)? });
     }
     Ok(Some(ExportedRecord {
         record,
@@ -185,9 +184,10 @@ fn from_hex(text: &str) -> Result<Bytes, String> {
 
 #[cfg(test)]
 mod tests {
+    use waymark_client_core::ConsumerRecord;
+
     use super::super::super::format::JsonRecord;
     use super::*;
-    use crate::record::ConsumerRecord;
 
     fn read(line: &str) -> Result<Option<ProducerRecord>, String> {
         Ok(exported(&"to".into(), line.as_bytes())?.map(|line| line.record))
@@ -222,18 +222,20 @@ mod tests {
             of(Some(b"\xff\x00"), Some("\u{feff}\"\\ü".as_bytes())),
         ] {
             let line = serde_json::to_string(&JsonRecord::from(&original)).unwrap();
-            let copy = read(&line).unwrap().unwrap();
-            assert_eq!((copy.key, copy.value), (original.key, original.value), "{line}");
-            assert_eq!(copy.headers, original.headers, "{line}");
-            assert_eq!((copy.partition, copy.timestamp_ms), (Some(3), Some(1000)));
-            assert_eq!(&*copy.topic, "to");
+            let mut copy = read(&line).unwrap().unwrap();
+            assert_eq!(copy.topic(), "to");
+            let copy = RecordFields::of(&mut copy);
+            assert_eq!((&*copy.key, &*copy.value), (&original.key, &original.value), "{line}");
+            assert_eq!(*copy.headers, original.headers, "{line}");
+            assert_eq!((*copy.partition, *copy.timestamp_ms), (Some(3), Some(1000)));
         }
     }
 
     #[test]
     fn a_value_alone_is_enough_and_its_name_has_to_be_right() {
-        let copy = read(r#"{"value":"v"}"#).unwrap().unwrap();
-        assert_eq!((copy.key, copy.partition, copy.timestamp_ms), (None, None, None));
+        let mut copy = read(r#"{"value":"v"}"#).unwrap().unwrap();
+        let copy = RecordFields::of(&mut copy);
+        assert_eq!((&*copy.key, *copy.partition, *copy.timestamp_ms), (&None, None, None));
         for wrong in [
             r#"{"key":"k"}"#,
             r#"{"vaule":"v"}"#,
@@ -255,8 +257,8 @@ mod tests {
         let line = r#"{"key":"k","value":{"id":18446744073709551615},"value_schema_id":1}"#;
         let with_schema = WithSchema { key: false, value: true };
         let copy = parse(&"to".into(), line.as_bytes(), with_schema).unwrap().unwrap().record;
-        assert_eq!(copy.key.unwrap(), "k");
-        assert_eq!(copy.value.unwrap(), r#"{"id":18446744073709551615}"#);
+        assert_eq!(copy.key_bytes().unwrap(), b"k");
+        assert_eq!(copy.value_bytes().unwrap(), br#"{"id":18446744073709551615}"#);
         for decoded in [
             line,
             r#"{"value":"a string","value_schema_id":1}"#,
@@ -272,7 +274,7 @@ mod tests {
         let with_schema = WithSchema { key: false, value: true };
         let refusal = parse(&"to".into(), line.as_bytes(), with_schema).unwrap_err();
         assert!(refusal.contains("was not decoded"), "{refusal}");
-        assert_eq!(read(line).unwrap().unwrap().value.unwrap(), "\0\0\0\0c\x02a");
+        assert_eq!(read(line).unwrap().unwrap().value_bytes().unwrap(), b"\0\0\0\0c\x02a");
     }
 
     #[test]

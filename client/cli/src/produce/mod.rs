@@ -16,6 +16,8 @@ use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use serde::Serialize;
 use tokio::time::Instant;
+use waymark_client_core::internal::words::count;
+use waymark_client_core::{Error, Header, Producer, ProducerRecord};
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
@@ -25,13 +27,10 @@ use super::input::{RecordEnd, RecordInput};
 use super::measure::{ProduceTally, Summary};
 use super::reach::{ReachArguments, reason, warn_delays};
 use super::reading::{RecordEncoder, SchemaChoice};
-use crate::admin::words::count;
-use crate::error::Error;
-use crate::producer::Producer;
-use crate::record::{Header, ProducerRecord};
 use json::WithSchema;
 use keys::Split;
 use progress::progress;
+use waymark_client_core::internal::RecordFields;
 
 /// The time allowed for in-flight records to be acknowledged after an interrupt.
 const LAST_ACKS: Duration = Duration::from_secs(5);
@@ -316,7 +315,7 @@ async fn send_all(
             Failure::unusable(format!("{} is not a valid record: {why}", input.location(number)))
         };
         let Some(record) = sender.record(bytes).map_err(unusable)? else { continue };
-        let has_key = record.key.is_some();
+        let has_key = record.key_bytes().is_some();
         tokio::select! {
             sent = sender.send(record, number) => sent.map_err(|error| {
                 let (why, advice) = (Failure::about_topic(&sender.topic, &error), sender.advice(&error));
@@ -346,8 +345,9 @@ impl Sender {
                 // A file that Windows has saved ends each line with a carriage return.
                 let is_tombstone = self.tombstone && matches!(&parts.value[..], b"" | b"\r");
                 let mut record = ProducerRecord::new(Arc::clone(&self.topic));
-                record.value = (!is_tombstone).then_some(parts.value);
-                record.key = parts.key;
+                let fields = RecordFields::of(&mut record);
+                *fields.value = (!is_tombstone).then_some(parts.value);
+                *fields.key = parts.key;
                 record
             }
             Parting::Json => match json::parse(&self.topic, &bytes, self.with_schema)? {
@@ -358,8 +358,9 @@ impl Sender {
                 None => return Ok(None),
             },
         };
-        record.partition = self.partition.or(record.partition);
-        record.headers.extend_from_slice(&self.headers);
+        let fields = RecordFields::of(&mut record);
+        *fields.partition = self.partition.or(*fields.partition);
+        fields.headers.extend_from_slice(&self.headers);
         if let Some(guess) = self.encoder.encode(&mut record, &names)? {
             self.guess_warning.call_once(|| print_note!("warning: {guess}. {NAME_THE_BRANCH}"));
         }
@@ -376,8 +377,8 @@ impl Sender {
     }
 
     async fn send(&self, record: ProducerRecord, number: u64) -> Result<(), Error> {
-        let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len) as u64;
-        let bytes = len(&record.key) + len(&record.value);
+        let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len) as u64;
+        let bytes = len(record.key_bytes()) + len(record.value_bytes());
         let (tally, started) = (Arc::clone(&self.tally), Instant::now());
         let callback = move |verdict: Result<_, Error>| match verdict {
             Ok(_) => tally.acknowledged(bytes, started.elapsed()),

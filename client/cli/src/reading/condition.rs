@@ -259,9 +259,10 @@ impl Condition {
 
 #[cfg(test)]
 mod tests {
+    use waymark_client_core::Header;
+
     use super::super::shown::{Conversion, ShownPart};
     use super::*;
-    use crate::record::Header;
 
     /// Checks conditions, which stand between semicolons.
     fn check(record: &ShownRecord, holding: &str, failing: &str) {

@@ -1,13 +1,12 @@
 //! Turns the JSON of keys and values into the bytes that Confluent's serializers write: a zero, the
 //! schema's id, and the payload.
 
+use waymark_client_core::internal::RecordFields;
+use waymark_client_core::{Admin, Error, ProducerRecord};
 use waymark_proto::schemas::{KEY_SCHEMA_HEADER, SchemaKey, SchemaType, VALUE_SCHEMA_HEADER};
 use waymark_schemas::{Branches, EncodedValue, Schema, rule_for_writing};
 
 use super::schema_cache::parse;
-use crate::admin::Admin;
-use crate::error::Error;
-use crate::record::ProducerRecord;
 
 /// A version of a subject, and which of its messages to write.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -138,9 +137,10 @@ impl RecordEncoder {
         [of_key, of_value]: &[PartNames; 2],
     ) -> Result<Option<String>, String> {
         let mut guess = None;
+        let fields = RecordFields::of(record);
         for (what, encoder, bytes, names, schema_header) in [
-            ("key", &self.key, &mut record.key, of_key, KEY_SCHEMA_HEADER),
-            ("value", &self.value, &mut record.value, of_value, VALUE_SCHEMA_HEADER),
+            ("key", &self.key, fields.key, of_key, KEY_SCHEMA_HEADER),
+            ("value", &self.value, fields.value, of_value, VALUE_SCHEMA_HEADER),
         ] {
             let (Some(encoder), Some(json)) = (encoder, bytes) else { continue };
             let misfit = |why| format!("the {what} does not fit {}: {why}", encoder.name);
@@ -148,7 +148,7 @@ impl RecordEncoder {
             *json = [&[0][..], &encoder.id.to_be_bytes(), &encoded.payload].concat().into();
             guess = guess.or(encoded.guess.map(|guess| format!("in the {what}, {guess}")));
             // Readers would trust this header of a copied record more than the new id.
-            record.headers.retain(|header| header.key != schema_header);
+            fields.headers.retain(|header| header.key != schema_header);
         }
         Ok(guess)
     }

@@ -212,8 +212,9 @@ impl<'a> Visitor<'a> for PathSearch<'_, 'a> {
 
 #[cfg(test)]
 mod tests {
+    use waymark_client_core::Header;
+
     use super::*;
-    use crate::record::Header;
 
     #[test]
     fn a_column_has_the_text_of_its_field() {

@@ -7,11 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use waymark_client_core::{Admin, Error, ErrorClass, RegisteredSchema};
 use waymark_proto::schemas::{RegistryError, SchemaKey};
 use waymark_schemas::{Referenced, Schema};
-
-use crate::admin::{Admin, RegisteredSchema};
-use crate::error::{Error, ErrorClass};
 
 /// The bytes of text of all cached schemas: room for the largest of a key and of a value.
 const MOST_BYTES: usize = 8 << 20;

@@ -6,15 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use uuid::Uuid;
+use waymark_client_core::{Admin, ConsumerRecord, Error, Header};
 use waymark_proto::schemas::{KEY_SCHEMA_HEADER, SchemaKey, VALUE_SCHEMA_HEADER};
 use waymark_schemas::{
     Branches, DecodeOptions, DecodedValue, HIDDEN_BYTES, MapEntries, SchemaError,
 };
 
 use super::schema_cache::{CachedSchema, NoSchema, SchemaCache, SchemaOrigin};
-use crate::admin::Admin;
-use crate::error::Error;
-use crate::record::{ConsumerRecord, Header};
 
 /// A way to show bytes without a schema.
 #[derive(
@@ -128,7 +126,7 @@ impl ShownPart {
         self.with_times.as_deref().unwrap_or(self)
     }
 
-    pub(in crate::cli) fn stored(bytes: &Bytes) -> Self {
+    pub(crate) fn stored(bytes: &Bytes) -> Self {
         Self::new(bytes.clone(), Conversion::None)
     }
 

@@ -28,7 +28,7 @@ pub(super) use call;
 
 /// A change of users, ACLs or quotas that the cluster has stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct AccessChanged {
     /// The nodes that may not apply the change yet, because they are down or cut off.
@@ -45,7 +45,7 @@ impl From<wire::AccessChanged> for AccessChanged {
 
 /// A user with a password.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct User {
     /// The name, without `User:`.
@@ -56,7 +56,7 @@ pub struct User {
 
 /// The limits of a user, a client id or both, for each second and node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Quota {
     /// The user; an empty name stands for every user without a quota of its own.
@@ -73,7 +73,7 @@ pub struct Quota {
 
 /// One change of users, ACLs, quotas or topics.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct HistoryEntry {
     /// Its number, from 1.

@@ -9,7 +9,7 @@ use crate::error::Result;
 
 /// One allowance of a prefix or of a user, with its use.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Allowance {
     /// The prefix that has it.
@@ -30,7 +30,7 @@ pub struct Allowance {
 
 /// The allowances that the caller may see.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct AllowanceList {
     /// By team and resource.

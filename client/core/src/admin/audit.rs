@@ -14,7 +14,7 @@ pub const AUDIT_TOPIC: &str = "__audit";
 
 /// The state of the audit topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct AuditStatus {
     /// Whether the nodes record.

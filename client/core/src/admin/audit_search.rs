@@ -118,11 +118,6 @@ impl AuditSearch {
 }
 
 impl Admin {
-    /// Returns the time by the client's clock, Unix ms.
-    pub(crate) fn now_ms(&self) -> i64 {
-        self.client.config().clock.now_ms()
-    }
-
     /// Returns the newest records that match, or `None` if the topic of the name is an ordinary
     /// one. `shown` may mask a value before it is searched, or hide it.
     ///

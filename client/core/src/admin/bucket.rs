@@ -12,7 +12,7 @@ use crate::rpc::topic_ref;
 
 /// How a tiered partition is split between the disks and the bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct PartitionTiers {
     /// The partition.
@@ -49,7 +49,7 @@ pub struct BucketCheck {
 
 /// The bucket as one node sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct NodeBucket {
     /// The node.
@@ -72,7 +72,7 @@ pub struct NodeBucket {
 
 /// A step of a check that has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct FailedStep {
     /// The step.
@@ -83,7 +83,7 @@ pub struct FailedStep {
 
 /// The kinds of requests that a check tries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum BucketStep {
     /// Creates an object.
@@ -104,7 +104,7 @@ pub enum BucketStep {
 
 /// A backup in the bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct BackupInBucket {
     /// Its name.

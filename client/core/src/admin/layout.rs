@@ -60,7 +60,7 @@ worded! {
 
 /// The nodes, what they hold, and what moves between them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct ClusterLayout {
     /// All nodes by id, the removed ones too.
@@ -68,7 +68,7 @@ pub struct ClusterLayout {
     /// The pools, by replication factor.
     pub pools: Vec<PoolLayout>,
     /// The shards, by id. The commands leave them out of their JSON.
-    #[cfg_attr(feature = "cli", serde(skip))]
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub shards: Vec<ShardLayout>,
     /// The moves that have begun, then the planned ones in their order.
     pub moves: Vec<MoveStatus>,
@@ -83,7 +83,7 @@ pub struct ClusterLayout {
     /// Whether no node joins or leaves, no pool changes, and nothing has to move.
     pub settled: bool,
     /// What it costs to declare a disk lost. Empty in the answer to any other call.
-    #[cfg_attr(feature = "cli", serde(skip))]
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub losses: Vec<ShardLoss>,
     /// The moves of partitions that have begun, then the planned ones; 1,000 at most.
     pub partition_moves: Vec<PartitionMoveStatus>,
@@ -93,7 +93,7 @@ pub struct ClusterLayout {
 
 /// A shard in use that has no majority without a lost disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct ShardLoss {
     /// Its id.
@@ -108,7 +108,7 @@ pub struct ShardLoss {
 
 /// A node and its share.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct NodeLayout {
     /// Its id.
@@ -139,7 +139,7 @@ pub struct NodeLayout {
 
 /// The shards of one replication factor.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct PoolLayout {
     /// The factor.
@@ -154,7 +154,7 @@ pub struct PoolLayout {
 
 /// A set of partitions and groups that replicate together.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct ShardLayout {
     /// Its id; 0 is the catalog.
@@ -177,7 +177,7 @@ pub struct ShardLayout {
 
 /// A move of a shard's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct MoveStatus {
     /// Its id, once it has begun.

@@ -11,7 +11,7 @@ use crate::error::Result;
 
 /// The limits of all topics under a prefix, and what these use.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct TenantUsage {
     /// The start of the topics' names.

@@ -73,7 +73,7 @@ pub struct OutcomeRates {
 
 /// The throughput of a topic, per second.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct TopicRates {
     /// Bytes that producers append.

@@ -9,7 +9,7 @@ use super::explain::words::span;
 
 /// What a cluster does in its pair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
 #[non_exhaustive]
 pub enum ClusterRole {
     /// It takes all changes.
@@ -22,7 +22,7 @@ pub enum ClusterRole {
 
 /// A cluster's part in its pair.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct PairStatus {
     /// Its role.

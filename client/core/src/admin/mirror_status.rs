@@ -23,7 +23,7 @@ const OFFSETS_BEFORE_OUTPUT: &str = "offsets are copied without regard to record
 
 /// The mirror topics of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct MirrorStatus {
     /// The topics that are mirrors or were, sorted by name.
@@ -44,7 +44,7 @@ pub struct MirrorStatus {
 
 /// What a mirror topic is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
 #[non_exhaustive]
 pub enum MirrorState {
     /// A partition lacks most of its records, or lags by more than five seconds.
@@ -61,7 +61,7 @@ pub enum MirrorState {
 
 /// The progress of a mirror topic, over the partitions whose leaders have answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct MirrorTopic {
     /// Its name, here and at the source.
@@ -90,7 +90,7 @@ pub struct MirrorTopic {
 
 /// Whether a group can leave the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
 #[non_exhaustive]
 pub enum MirrorGroupState {
     /// It has no members at the source, and its offsets here are those there.
@@ -107,7 +107,7 @@ pub enum MirrorGroupState {
 
 /// A group with offsets in mirror topics.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct MirrorGroup {
     /// Its name.

@@ -29,7 +29,7 @@ mod access;
 mod acl;
 mod allowances;
 mod audit;
-#[cfg(feature = "cli")]
+#[cfg(feature = "serde")]
 mod audit_search;
 mod backup;
 mod bucket;
@@ -72,13 +72,12 @@ pub use access::{AccessChanged, HistoryEntry, Quota, User};
 pub use acl::{Acl, AclList, AclOperation, AclResource, AclTest};
 pub use allowances::{Allowance, AllowanceChange, AllowanceList};
 pub use audit::{AUDIT_TOPIC, AuditStatus};
-#[cfg(feature = "cli")]
+#[cfg(feature = "serde")]
 pub use audit_search::{AuditEntries, AuditEntry, AuditSearch};
 pub use backup::ShardReader;
 pub use bucket::{BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket, PartitionTiers};
 pub use bundles::OffloadedDamage;
 pub use compaction::{Erasure, PartitionCompaction};
-#[cfg(feature = "cli")]
 pub(crate) use explain::words;
 pub use explain::{
     Cause, Explanation, Facts, Finding, Moved, Pending, Phase, PhaseName, Round, Severity, Trigger,
@@ -138,6 +137,7 @@ use crate::retry::{Repeat, RetryDecision, decide};
 /// call as a whole.
 ///
 /// ```no_run
+/// # use waymark_client_core as waymark_client;
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
 /// use waymark_client::NewTopic;
 /// let admin = client.admin();
@@ -150,7 +150,7 @@ use crate::retry::{Repeat, RetryDecision, decide};
 /// ```
 #[derive(Debug, Clone)]
 pub struct Admin {
-    client: Client,
+    pub(crate) client: Client,
 }
 
 /// One outcome per item, in request order.
@@ -165,18 +165,6 @@ impl Client {
 }
 
 impl Admin {
-    /// Directs the next call to another node.
-    #[cfg(feature = "cli")]
-    pub(crate) fn prefer_another_node(&self) {
-        self.client.prefer_another_node();
-    }
-
-    /// Returns the connection to the node that would get the next call.
-    #[cfg(feature = "cli")]
-    pub(crate) async fn next_link(&self) -> Result<NodeLink> {
-        self.call("connecting", |link, _| std::future::ready(Ok(link))).await
-    }
-
     /// Sends an idempotent request to any node, retrying even after a lost response.
     fn call<T, F: Future<Output = Result<T>>>(
         &self,

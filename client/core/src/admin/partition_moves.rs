@@ -36,7 +36,7 @@ worded! {
 
 /// A move of one partition to another shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct PartitionMoveStatus {
     /// Its id, once it has begun. No move of a replica has the same.

@@ -9,7 +9,7 @@ use crate::error::Result;
 
 /// A role with the users to whom the cluster has given it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Role {
     /// The name, without `Role:`.

@@ -61,7 +61,7 @@ impl CertificateToRevoke {
 
 /// A certificate that every node refuses.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct RevokedCertificate {
     /// Its id.

@@ -18,7 +18,7 @@ fn service(link: &NodeLink) -> TopicDefaultsServiceClient<Channel> {
 
 /// A topic that deletes records which its former settings would have kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct TopicLoss {
     /// Its name.
@@ -29,7 +29,7 @@ pub struct TopicLoss {
 
 /// What a change of the cluster's defaults does to its topics.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct DefaultsChanged {
     /// The number of topics whose settings change.

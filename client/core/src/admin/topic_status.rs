@@ -11,7 +11,7 @@ use crate::server_error::check;
 
 /// A partition with its replicas and its log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct PartitionStatus {
     /// Its number.
@@ -38,7 +38,7 @@ pub struct PartitionStatus {
 
 /// All settings of a topic, or the selected ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct TopicSettings {
     /// Rises with every change. Pass it as the expected version for a conditional change.
@@ -49,7 +49,7 @@ pub struct TopicSettings {
 
 /// A setting with its documentation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct TopicSetting {
     /// Kafka's name.

@@ -27,6 +27,7 @@ use crate::server_error::from_failure;
 /// A handle to a cluster. Cheap to clone; all clones share connections and metadata.
 ///
 /// ```no_run
+/// # use waymark_client_core as waymark_client;
 /// use waymark_client::{Client, ClientConfig, ProducerConfig, ProducerRecord};
 /// # async fn example() -> waymark_client::Result<()> {
 /// let client = Client::connect(ClientConfig::new(["127.0.0.1:7001"])).await?;

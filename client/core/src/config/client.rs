@@ -17,6 +17,7 @@ const DAY_MS: i64 = 86_400_000;
 /// Connection, timeout and retry settings of a client.
 ///
 /// ```
+/// # use waymark_client_core as waymark_client;
 /// use waymark_client::ClientConfig;
 /// let config = ClientConfig::new(["127.0.0.1:7001", "127.0.0.1:7002"]).client_id("orders");
 /// assert_eq!(config.client_id, "orders");

@@ -88,6 +88,7 @@ const KAFKA_CLASSES: &str = "org.apache.kafka.clients.consumer.";
 /// Settings of a [`crate::Consumer`].
 ///
 /// ```
+/// # use waymark_client_core as waymark_client;
 /// use waymark_client::{ConsumerConfig, OffsetReset};
 /// let config = ConsumerConfig::default().group_id("billing").auto_offset_reset(OffsetReset::Earliest);
 /// assert_eq!(config.group_id.as_deref(), Some("billing"));

@@ -8,8 +8,9 @@ mod client;
 mod consumer;
 mod consumer_keys;
 mod key;
+pub(crate) mod pairs;
 mod producer;
-mod secure_dial;
+pub(crate) mod secure_dial;
 mod security;
 mod unsupported;
 
@@ -21,9 +22,8 @@ pub use client::{CLIENT_KEYS, ClientConfig};
 pub use consumer::{Assignor, AutoCommit, CommitAfter, ConsumerConfig, OffsetReset};
 pub use consumer_keys::CONSUMER_KEYS;
 pub use key::{ConfigError, Key, Value, ValueType};
+use pairs::is_path;
 pub use producer::{Acks, Compression, PRODUCER_KEYS, ProducerConfig};
-#[cfg(feature = "cli")]
-pub(crate) use secure_dial::read_tls;
 pub use security::{SECURITY_KEYS, Security};
 use unsupported::Unsupported;
 
@@ -76,47 +76,6 @@ where
         Some(security) => client.security(security),
         None => client,
     })
-}
-
-/// Reads the settings of security, and ignores all others. `None` stands for plaintext.
-#[cfg(feature = "cli")]
-pub(crate) fn security_among(pairs: &[(String, String)]) -> Result<Option<Security>, ConfigError> {
-    let mut security = Security::default();
-    for (name, text) in pairs {
-        if let Some(key) = SECURITY_KEYS.iter().find(|key| key.name == name) {
-            key.apply(&mut security, text)?;
-        }
-    }
-    security.checked()
-}
-
-/// Returns a dialler with the TLS of these settings that expects no HTTP/2 at the other end, or
-/// `None` if they are invalid.
-#[cfg(feature = "cli")]
-pub(crate) fn dial_for_any_protocol(
-    pairs: &[(String, String)],
-    accepts_any_host_name: bool,
-) -> Option<Box<dyn waymark_proto::transport::Dial>> {
-    use waymark_proto::transport::TcpDial;
-
-    let Some(security) = security_among(pairs).ok()? else { return Some(Box::new(TcpDial)) };
-    let security = Security { accepts_any_host_name, ..security };
-    let mut dial = secure_dial::SecureDial::new(security, std::sync::Arc::new(TcpDial));
-    dial.expects_http2 = false;
-    Some(Box::new(dial))
-}
-
-/// Returns whether a client supports a key, or refuses it with a reason.
-#[cfg(feature = "cli")]
-pub(crate) fn is_known(key: &str) -> bool {
-    let shared = names_of(CLIENT_KEYS).chain(names_of(SECURITY_KEYS));
-    let mut supported = shared.chain(names_of(PRODUCER_KEYS)).chain(names_of(CONSUMER_KEYS));
-    supported.any(|name| name == key) || unsupported::find(key).is_some()
-}
-
-/// Returns whether a key's value is a file.
-pub(crate) fn is_path(key: &str) -> bool {
-    key.ends_with(".location")
 }
 
 fn names_of<C>(keys: &[Key<C>]) -> impl Iterator<Item = &'static str> + '_ {

@@ -42,6 +42,7 @@ pub enum Compression {
 /// Settings of a [`crate::Producer`].
 ///
 /// ```
+/// # use waymark_client_core as waymark_client;
 /// use std::time::Duration;
 /// use waymark_client::{Compression, ProducerConfig};
 /// let config = ProducerConfig::default().linger(Duration::ZERO).compression(Compression::Lz4);

@@ -40,7 +40,10 @@ pub(super) struct SecureDial {
 }
 
 /// Reads the files of the CAs and of the client's certificate.
-pub(crate) fn read_tls(settings: &Security) -> Result<rustls::ClientConfig, TlsError> {
+///
+/// # Errors
+/// If a file cannot be read, or its content is invalid.
+pub fn read_tls(settings: &Security) -> Result<rustls::ClientConfig, TlsError> {
     let roots = settings.ca.as_deref().map_or_else(|| Ok(tls::system_roots()), tls::read_roots)?;
     let files = settings.certificate.as_deref().zip(settings.key.as_deref());
     let identity =
@@ -70,7 +73,10 @@ async fn reload(settings: Arc<Security>, loaded: Weak<Mutex<Option<Loaded>>>) {
         let Some(loaded) = loaded.upgrade() else { return };
         match load(Arc::clone(&settings)).await {
             Ok(new) => *loaded.lock() = Some(new),
-            Err(error) => tracing::warn!(%error, "the client keeps its old certificates and token"),
+            Err(error) => tracing::warn!(
+                target: "waymark_client::config::secure_dial",
+                %error, "the client keeps its old certificates and token"
+            ),
         }
     }
 }

@@ -9,6 +9,7 @@ use super::key::{ConfigError, Key, ValueType};
 /// TLS, and the credential of a client. Files are in PEM, and are read again every 10 s.
 ///
 /// ```
+/// # use waymark_client_core as waymark_client;
 /// use waymark_client::{ClientConfig, Security};
 /// let security = Security::tls().ca_file("ca.crt").password("billing", "its password");
 /// let config = ClientConfig::new(["waymark-1:7001"]).security(security);

@@ -186,7 +186,10 @@ impl Committer {
             match &outcome {
                 Ok(()) => committed.extend(next.offsets),
                 Err(error) => {
-                    tracing::warn!(group = self.group.as_deref(), %error, "offsets not committed");
+                    tracing::warn!(
+                        target: "waymark_client::consumer::commit",
+                        group = self.group.as_deref(), %error, "offsets not committed"
+                    );
                 }
             }
             for caller in next.callers {
@@ -236,7 +239,10 @@ impl Committer {
     fn disowned(&self, at: &TopicPartition, epoch: Option<i64>) -> Result<()> {
         let now = self.shared.lock().slot(at).ok().and_then(|slot| slot.fencing_epoch);
         if now > epoch {
-            tracing::debug!(%at, epoch, now, "commit refused: the partition has been reset since");
+            tracing::debug!(
+                target: "waymark_client::consumer::commit",
+                %at, epoch, now, "commit refused: the partition has been reset since"
+            );
             return Ok(());
         }
         if let (Some(epoch), true) = (epoch, now.is_some()) {

@@ -138,7 +138,10 @@ impl Driver {
             DriverEvent::Refreshed(outcome) => {
                 self.refreshing = false;
                 if let Err(error) = &outcome {
-                    tracing::warn!(%error, "metadata could not be read");
+                    tracing::warn!(
+                        target: "waymark_client::consumer::driver",
+                        %error, "metadata could not be read"
+                    );
                 }
                 self.fail_denied(&outcome);
             }
@@ -214,7 +217,10 @@ impl Driver {
         if self.nodes.get(&stream.node).is_none_or(|node| node.id != stream) {
             return;
         }
-        tracing::warn!(node = stream.node, %error, "fetch stream broke");
+        tracing::warn!(
+            target: "waymark_client::consumer::driver",
+            node = stream.node, %error, "fetch stream broke"
+        );
         if let Some(node) = self.nodes.remove(&stream.node) {
             self.cursors.retain(|run, _| !node.runs.values().any(|gone| gone == run));
         }

@@ -86,6 +86,7 @@ use state::SharedState;
 /// closing it.
 ///
 /// ```no_run
+/// # use waymark_client_core as waymark_client;
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
 /// use waymark_client::{ConsumerConfig, OffsetReset};
 /// let config = ConsumerConfig::default().group_id("billing").auto_offset_reset(OffsetReset::Earliest);

@@ -67,7 +67,6 @@ impl Notice {
     }
 
     /// Keeps the library off standard error, for a program that prints every notice itself.
-    #[cfg(feature = "cli")]
     pub(crate) fn leave_printing_to_the_caller() {
         PRINTED.call_once(|| {});
     }

@@ -8,6 +8,7 @@ use crate::error::{Error, Result};
 /// is read once it is created.
 ///
 /// ```
+/// # use waymark_client_core as waymark_client;
 /// use waymark_client::Subscription;
 /// let subscription = Subscription::topics(["orders", "returns"]).and_pattern("audit-.*");
 /// assert_eq!(subscription.names(), ["orders", "returns"]);

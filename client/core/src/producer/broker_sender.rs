@@ -68,7 +68,10 @@ impl BrokerSender {
         self.unanswered = self.unanswered.saturating_sub(answer.receipts.len());
         self.quiet_until = self.quiet_until.max(now + throttle(answer.throttle_ms));
         if answer.throttle_ms > 0 && !std::mem::replace(&mut self.was_throttled, true) {
-            tracing::warn!(pause_ms = answer.throttle_ms, "a quota slows this producer down");
+            tracing::warn!(
+                target: "waymark_client::producer::broker_sender",
+                pause_ms = answer.throttle_ms, "a quota slows this producer down"
+            );
         }
         let notice = answer.notice.as_ref().map(wire::Notice::kind);
         self.draining |= notice == Some(wire::NoticeKind::Draining);

@@ -37,7 +37,10 @@ impl Delays {
             let error = delay.last.as_ref().map(tracing::field::display);
             let (topic, partition) =
                 (&delay.topic_partition.topic, delay.topic_partition.partition);
-            tracing::warn!(%topic, partition, partitions = delays.len(), error, "records wait to be written");
+            tracing::warn!(
+                target: "waymark_client::producer::delays",
+                %topic, partition, partitions = delays.len(), error, "records wait to be written"
+            );
         }
         self.0 = delays;
     }

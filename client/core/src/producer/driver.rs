@@ -183,7 +183,8 @@ impl Driver {
                 partition.renewing = false;
                 match identity {
                     Ok(identity) => partition.sequencer.set_producer_id(identity),
-                    Err(error) => tracing::warn!(%error, "no new producer id yet"),
+                    Err(error) => tracing::warn!(target: "waymark_client::producer::driver",
+                        %error, "no new producer id yet"),
                 }
                 self.enqueue(index);
             }
@@ -218,7 +219,10 @@ impl Driver {
             let pause = if moved { pause.min(LEADER_PAUSE) } else { pause };
             if let Err(error) = &verdict {
                 let at = &partition.queue.at;
-                tracing::debug!(topic = %at.topic, partition = at.partition, %error, "batch refused");
+                tracing::debug!(
+                    target: "waymark_client::producer::driver",
+                    topic = %at.topic, partition = at.partition, %error, "batch refused"
+                );
             } else {
                 partition.delayed_since = None;
                 self.backoff.reset();
@@ -258,7 +262,8 @@ impl Driver {
         let Some(known) = self.nodes.get_mut(&node).filter(|n| n.incarnation == incarnation) else {
             return;
         };
-        tracing::warn!(node, %error, "produce stream broke");
+        tracing::warn!(target: "waymark_client::producer::driver",
+            node, %error, "produce stream broke");
         known.stream = None;
         let line = std::mem::take(&mut known.line);
         self.shared.client.metadata().forget_leaderships_of(node);

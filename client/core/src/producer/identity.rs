@@ -28,7 +28,10 @@ impl ProducerIdentity {
                 rpc::init_producer(&link, timeout).await
             })
             .await?;
-        tracing::debug!(producer = id, epoch, took = ?started.elapsed(), "producer id");
+        tracing::debug!(
+            target: "waymark_client::producer::identity",
+            producer = id, epoch, took = ?started.elapsed(), "producer id"
+        );
         Ok(Self { id, epoch })
     }
 }

@@ -15,7 +15,10 @@ impl Driver {
     pub(super) fn refreshed(&mut self, outcome: &Result<()>) {
         self.refresh = Refresh::Idle;
         if let Err(error) = outcome {
-            tracing::warn!(%error, "metadata could not be read");
+            tracing::warn!(
+                target: "waymark_client::producer::leaders",
+                %error, "metadata could not be read"
+            );
         }
         self.shared.follow_topics();
         self.leave_lost_topics(outcome);

@@ -51,6 +51,7 @@ use shared::ProducerShared;
 /// [`Producer::close`] to wait for them.
 ///
 /// ```no_run
+/// # use waymark_client_core as waymark_client;
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
 /// use waymark_client::{ProducerConfig, ProducerRecord};
 /// let producer = client.producer(ProducerConfig::default()).await?;

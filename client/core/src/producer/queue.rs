@@ -62,7 +62,10 @@ impl BatchPromise {
             let Some(receipt) = self.completion.receipt(index, timestamp_ms) else { continue };
             let call = std::panic::AssertUnwindSafe(|| callback(receipt));
             if std::panic::catch_unwind(call).is_err() {
-                tracing::error!("a callback of send_with_callback panicked");
+                tracing::error!(
+                    target: "waymark_client::producer::queue",
+                    "a callback of send_with_callback panicked"
+                );
             }
         }
     }

@@ -197,7 +197,10 @@ impl PartitionSequencer {
             self.next_sequence = next_sequence(self.next_sequence, sent.records);
         }
         let (producer, epoch) = (self.identity.id, self.identity.epoch);
-        tracing::info!(producer, epoch, batches = self.inflight.len(), "producer epoch raised");
+        tracing::info!(
+            target: "waymark_client::producer::sequencer",
+            producer, epoch, batches = self.inflight.len(), "producer epoch raised"
+        );
     }
 
     /// Handles the response to a batch on the wire.
@@ -278,7 +281,10 @@ impl PartitionSequencer {
         if held || self.hole.is_some() {
             return Vec::new();
         }
-        tracing::error!(%error, "acknowledged records are missing from the log");
+        tracing::error!(
+            target: "waymark_client::producer::sequencer",
+            %error, "acknowledged records are missing from the log"
+        );
         self.dropped(at, error)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use waymark_client::TopicPartition;
+use waymark_client_core::TopicPartition;
 use waymark_node_base::mutants;
 use waymark_proto::v1 as wire;
 

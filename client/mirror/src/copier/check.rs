@@ -32,7 +32,7 @@ pub(super) async fn check_partitions(
 ) -> Result<Vec<Result<CheckVerdict>>> {
     let described = mirror.calls.describe(&[name_of(known).to_owned()]).await;
     let described = match described {
-        Err(error) if error.is(waymark_client::ErrorCode::TopicNotFound) => Vec::new(),
+        Err(error) if error.is(waymark_client_core::ErrorCode::TopicNotFound) => Vec::new(),
         described => described?,
     };
     let is_same = |now: &&wire::MirrorTopic| {

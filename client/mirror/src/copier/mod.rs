@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use waymark_client::TopicPartition;
+use waymark_client_core::TopicPartition;
 use waymark_proto::v1 as wire;
 
 use self::check::CheckVerdict;
@@ -60,7 +60,7 @@ struct CopiedPartition {
 enum CallOutcome {
     Checked(u64, Vec<TopicPartition>, Result<Vec<Result<CheckVerdict>>>),
     Fetched(Arc<str>, Vec<(TopicPartition, u64)>, Result<Vec<Result<Fetched>>>),
-    Imported(TopicPartition, u64, PendingImport, waymark_client::Result<()>),
+    Imported(TopicPartition, u64, PendingImport, waymark_client_core::Result<()>),
 }
 
 struct Copier {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kafka_protocol::error::ResponseError;
 use tokio::time::Instant;
-use waymark_client::{Error, ErrorCode, TopicPartition};
+use waymark_client_core::{Error, ErrorCode, TopicPartition};
 
 use super::check::{CheckVerdict, warn_of};
 use super::partition::PartitionCopy;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use waymark_client::{AUDIT_TOPIC, GroupFilter};
+use waymark_client_core::{AUDIT_TOPIC, GroupFilter};
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, sleep, timeout};
-use waymark_client::{Admin, Client, ClientConfig, ErrorCode};
+use waymark_client_core::{Admin, Client, ClientConfig, ErrorCode};
 use waymark_proto::tls::{Side, TlsError};
 use waymark_proto::v1 as wire;
 use wire::PairRole;
@@ -116,7 +116,7 @@ impl SeenCluster<'_> {
     }
 
     /// Names this cluster in the error of one of its calls.
-    pub(super) fn failed(&self, error: waymark_client::Error) -> MirrorError {
+    pub(super) fn failed(&self, error: waymark_client_core::Error) -> MirrorError {
         self.cluster.failed(MirrorError::Cluster(error))
     }
 

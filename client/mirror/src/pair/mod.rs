@@ -25,7 +25,7 @@ mod switch;
 use std::sync::Arc;
 use std::time::Duration;
 
-use waymark_client::Client;
+use waymark_client_core::Client;
 use waymark_proto::v1::PairRole;
 
 pub use self::failover::FailedOver;

@@ -1,6 +1,6 @@
 //! Begins and ends a pair, and fences its main cluster by hand.
 
-use waymark_client::AUDIT_TOPIC;
+use waymark_client_core::AUDIT_TOPIC;
 use waymark_proto::mirror::ID_RANGE;
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;

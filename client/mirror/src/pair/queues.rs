@@ -1,6 +1,6 @@
 //! Counts what queues would get again, because a standby has only their start offsets.
 
-use waymark_client::{GroupFilter, GroupType, TopicPartition};
+use waymark_client_core::{GroupFilter, GroupType, TopicPartition};
 
 use super::members::SeenCluster;
 use crate::error::{MirrorError, Result};

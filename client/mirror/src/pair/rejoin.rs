@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::json;
 use tokio::time::Instant;
-use waymark_client::{AUDIT_TOPIC, SchemaKey};
+use waymark_client_core::{AUDIT_TOPIC, SchemaKey};
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;
 use wire::{CatalogRowKind as Kind, PairRole, PairStep};

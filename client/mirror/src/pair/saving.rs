@@ -5,7 +5,7 @@ use std::io;
 
 use ring::digest::{Context, SHA256};
 use serde_json::{Map, Value, json};
-use waymark_client::{TopicPartition, async_trait};
+use waymark_client_core::{TopicPartition, async_trait};
 use waymark_proto::batch::PlainRecord;
 
 use super::refused;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use waymark_client::{ErrorCode, TopicPartition};
+use waymark_client_core::{ErrorCode, TopicPartition};
 use waymark_node_base::mutants;
 use waymark_proto::v1 as wire;
 use wire::CatalogRowKind;

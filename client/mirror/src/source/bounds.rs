@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::future::try_join_all;
 use kafka_protocol::messages::ListOffsetsRequest;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use waymark_client::TopicPartition;
+use waymark_client_core::TopicPartition;
 
 use super::logs::{CONSUMER, unanswered};
 use super::metadata::{SourceLeader, SourceTopic, topic_name};

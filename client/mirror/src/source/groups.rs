@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
     ListGroupsRequest, OffsetFetchRequest,
 };
 use kafka_protocol::protocol::StrBytes;
-use waymark_client::TopicPartition;
+use waymark_client_core::TopicPartition;
 
 use super::metadata::address_of;
 use super::pool::SourceCluster;

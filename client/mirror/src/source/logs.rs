@@ -13,7 +13,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 use kafka_protocol::messages::{BrokerId, FetchRequest, OffsetForLeaderEpochRequest};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
-use waymark_client::TopicPartition;
+use waymark_client_core::TopicPartition;
 use waymark_proto::ids::TopicId;
 
 use super::metadata::{SourceLeader, topic_name};

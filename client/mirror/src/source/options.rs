@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use waymark_client::ClientConfig;
-use waymark_client::cli::HostCommand;
+use waymark_client_core::ClientConfig;
+use waymark_client_core::internal::dial_for_any_protocol;
 use waymark_proto::secret::Secret;
 use waymark_proto::transport::Dial;
 
@@ -86,10 +86,7 @@ impl SourceOptions {
             settings.retain(|(key, _)| !own.contains(&key.as_str()));
         }
         let config = ClientConfig::from_map(settings.iter().cloned()).map_err(unusable)?;
-        let dial = match accepts_any_host_name {
-            true => HostCommand::kafka_dial_to_any_host_name(&settings),
-            false => HostCommand::kafka_dial(&settings),
-        };
+        let dial = dial_for_any_protocol(&settings, accepts_any_host_name);
         let dial = dial.ok_or_else(|| unusable(PROTOCOL))?;
         let login = match (protocol.starts_with("SASL_"), mechanism, password) {
             (false, ..) => None,

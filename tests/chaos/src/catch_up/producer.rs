@@ -13,7 +13,7 @@ use indicatif::ProgressBar;
 use rand::rngs::SmallRng;
 use rand::{RngCore as _, SeedableRng};
 use tokio::time::{Instant, sleep};
-use waymark_client::{
+use waymark_client_core::{
     Client, ClientConfig, NewTopic, Producer, ProducerConfig, ProducerRecord, SendFuture,
 };
 

@@ -7,7 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use waymark_client::{Client, ConsumerConfig, OffsetReset, OffsetSpec, StartAt};
+use waymark_client_core::{Client, ConsumerConfig, OffsetReset, OffsetSpec, StartAt};
 
 use super::producer::{TOPIC, VALUE, number, value};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rand::Rng;
 use rand::rngs::SmallRng;
 use tokio::time::sleep;
-use waymark_client::{
+use waymark_client_core::{
     Admin, Client, ConfigChange, ConsumerConfig, DeleteRecordsBefore, OffsetReset, StartAt,
 };
 use waymark_proto::batch::{Compression, decode, encode};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use waymark_client::{ConfigChange, Erasure};
+use waymark_client_core::{ConfigChange, Erasure};
 
 use super::{CompactedTopic, SECRET, TOPIC, connect, records};
 use crate::sim_hosts::Broken;

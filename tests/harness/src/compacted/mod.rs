@@ -14,7 +14,7 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::sleep;
-use waymark_client::{Client, ErrorCode, NewTopic};
+use waymark_client_core::{Client, ErrorCode, NewTopic};
 use waymark_proto::ids::TopicId;
 
 use self::calls::PartitionCaller;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use waymark_client::Assignor;
+use waymark_client_core::Assignor;
 
 use super::{LONGEST_DRAIN, LONGEST_WORK};
 use crate::counters::reached;

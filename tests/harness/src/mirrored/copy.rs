@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use waymark_client::{
+use waymark_client_core::{
     Client, ConsumerConfig, Error, MirrorTopic, OffsetSpec, StartAt, TopicPartition,
 };
 

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::time::{Instant, sleep, timeout};
-use waymark_client::{Client, OffsetSpec};
+use waymark_client_core::{Client, OffsetSpec};
 use waymark_mirror::{Intervals, Mirror, MirrorOptions, SourceOptions};
 
 use self::copy::LogContents;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_client::OffsetSpec;
+use waymark_client_core::OffsetSpec;
 use waymark_proto::batch::PlainRecord;
 use waymark_proto::dead_letter;
 

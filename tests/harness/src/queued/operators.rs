@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use rand::Rng;
 use rand::rngs::SmallRng;
-use waymark_client::{
+use waymark_client_core::{
     ConfigChange, DeleteRecordsBefore, ErrorCode, GroupReset, MembersToRemove, OffsetSpec,
     ResetScope, ResetTo, TopicPartition,
 };
@@ -21,7 +21,7 @@ pub(super) const GIVEN_UP: &str = "share-given-up";
 pub(super) const RESET: &str = "share-reset";
 
 impl SimQueue {
-    pub(crate) async fn try_to_reset(&self, to: JobId) -> waymark_client::Result<()> {
+    pub(crate) async fn try_to_reset(&self, to: JobId) -> waymark_client_core::Result<()> {
         let scope = ResetScope::Partition(TopicPartition::new(self.name, to.0.cast_signed()));
         let reset = GroupReset::default().and(scope, ResetTo::Offset(to.1));
         let result = self.client.admin().reset_group_offsets(self.name, &reset).await?;

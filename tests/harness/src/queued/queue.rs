@@ -9,7 +9,7 @@ use bytes::{Buf as _, Bytes};
 use rand::Rng;
 use rand::rngs::SmallRng;
 use tokio::time::sleep;
-use waymark_client::{Admin, Client, ConfigChange, ErrorCode, NewTopic};
+use waymark_client_core::{Admin, Client, ConfigChange, ErrorCode, NewTopic};
 use waymark_proto::batch::PlainRecord;
 use waymark_proto::ids::{PartitionId, ShardId, TopicId, TopicPartition};
 use waymark_proto::v1;

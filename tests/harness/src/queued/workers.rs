@@ -9,7 +9,7 @@ use futures::future::join_all;
 use rand::Rng;
 use rand::rngs::SmallRng;
 use tokio::time::{sleep, timeout};
-use waymark_client::{ConsumerConfig, ErrorClass, ShareConsumer, ShareRecord};
+use waymark_client_core::{ConsumerConfig, ErrorClass, ShareConsumer, ShareRecord};
 
 use super::member::{QueueMember, ShareDialect};
 use super::protocol::{ATTEMPT, ShareCall};

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use futures::future::join_all;
 use rand::Rng;
 use rand::rngs::SmallRng;
-use waymark_client::{Producer, ProducerConfig, ProducerRecord};
+use waymark_client_core::{Producer, ProducerConfig, ProducerRecord};
 
 use super::queue::{SimQueue, pause};
 use crate::compacted::connect;

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_client::{AUDIT_TOPIC, Acl, AclOperation, AclResource, Admin, AuditEntry, AuditSearch};
+use waymark_client_core::{
+    AUDIT_TOPIC, Acl, AclOperation, AclResource, Admin, AuditEntry, AuditSearch,
+};
 
 use super::faults::Fault;
 use crate::fault_kinds::FaultKind;
@@ -60,7 +62,7 @@ fn new_client(sim: &mut SimRun) -> WaymarkClient {
 
 async fn until_done<T>(
     mut client: WaymarkClient,
-    call: impl AsyncFn(&Admin) -> waymark_client::Result<T>,
+    call: impl AsyncFn(&Admin) -> waymark_client_core::Result<T>,
 ) -> T {
     loop {
         let outcome = async { call(&client.admin().await?).await.map_err(io::Error::other) };
@@ -83,7 +85,7 @@ async fn change_acls(mut client: WaymarkClient, is_over: Arc<AtomicBool>) {
 }
 
 /// Returns the changes of the history, and then the records of the partition that copies it.
-async fn read_both(admin: &Admin) -> waymark_client::Result<(Vec<String>, Vec<AuditEntry>)> {
+async fn read_both(admin: &Admin) -> waymark_client_core::Result<(Vec<String>, Vec<AuditEntry>)> {
     let history = admin.history().await?.into_iter().map(|entry| entry.change).collect();
     while admin.audit_status().await?.uncopied_changes > 0 {
         sleep(PAUSE).await;

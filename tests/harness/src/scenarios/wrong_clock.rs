@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use waymark_client::{Error, NewTopic, ProducerConfig, ProducerRecord};
+use waymark_client_core::{Error, NewTopic, ProducerConfig, ProducerRecord};
 use waymark_proto::environment::Clock as _;
 
 use crate::net::SimClock;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::time::{Instant, timeout_at};
-use waymark_client::config::{CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS};
-use waymark_client::{
+use waymark_client_core::config::{CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS};
+use waymark_client_core::{
     Admin, Client, ClientConfig, ClusterChange, ConfigChange, Consumer, ConsumerConfig,
     ConsumerRecord, Error, ErrorCode, LeaderTransfer, NewTopic, OffsetReset, OffsetSpec, Producer,
     ProducerConfig, ProducerRecord, StartAt, TopicPartition,

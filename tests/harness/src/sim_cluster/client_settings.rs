@@ -4,7 +4,7 @@
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use waymark_client::config::Key;
+use waymark_client_core::config::Key;
 
 use crate::counters::reached;
 
@@ -49,8 +49,8 @@ pub(super) fn draw<C>(whose: &str, keys: &[Key<C>], seed: u64, config: &mut C) {
 mod tests {
     use std::collections::BTreeSet;
 
-    use waymark_client::config::{CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS};
-    use waymark_client::{ClientConfig, ConsumerConfig, ProducerConfig};
+    use waymark_client_core::config::{CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS};
+    use waymark_client_core::{ClientConfig, ConsumerConfig, ProducerConfig};
 
     use super::*;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use waymark_client::ClientConfig;
+use waymark_client_core::ClientConfig;
 use waymark_mirror::{PairedCluster, SourceOptions};
 use waymark_proto::transport::Purpose;
 

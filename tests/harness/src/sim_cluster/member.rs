@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use waymark_client::{
+use waymark_client_core::{
     AutoCommit, CommitAfter, Consumer, ConsumerConfig, ConsumerRecord, OffsetAndMetadata,
     OffsetReset, OwnedPartition, RebalanceContext, RebalanceListener, Result, Subscription,
 };

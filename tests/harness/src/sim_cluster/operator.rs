@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use waymark_client::{
+use waymark_client_core::{
     Admin, ErrorCode, ExpelCause, GroupEventKind, GroupReset, GroupResetResult, GroupRestore,
     GroupState, OffsetChange, OffsetChangeKind, ResetScope, ResetTo, TopicPartition,
 };

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use waymark_client::{Error, NewTopic, ProducerRecord};
+use waymark_client_core::{Error, NewTopic, ProducerRecord};
 
 use super::client::WaymarkClient;
 use super::translation::{failed, number};

@@ -4,7 +4,7 @@
 use std::fmt::Display;
 use std::io;
 
-use waymark_client::{ConsumerRecord, Error, ErrorClass, ProducerRecord, RecordReceipt};
+use waymark_client_core::{ConsumerRecord, Error, ErrorClass, ProducerRecord, RecordReceipt};
 
 use super::TOPIC;
 use crate::log_client::{AppendResult, FIRST_LARGE_PRODUCER};

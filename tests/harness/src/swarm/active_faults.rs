@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use waymark_client::ClusterChange;
+use waymark_client_core::ClusterChange;
 use waymark_sim_disk::conditions::DiskCondition;
 use waymark_sim_disk::{ArmedPoint, Point};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::sleep;
-use waymark_client::ClusterChange;
+use waymark_client_core::ClusterChange;
 
 use crate::admin_workload::LEADER_MOVED;
 use crate::log_client::LogClient;

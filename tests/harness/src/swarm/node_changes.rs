@@ -3,7 +3,7 @@
 
 use rand::Rng;
 use rand::rngs::SmallRng;
-use waymark_client::ClusterChange;
+use waymark_client_core::ClusterChange;
 use waymark_node_state::catalog::NodePhase;
 
 use super::active_faults::{ActiveFault, FaultState};

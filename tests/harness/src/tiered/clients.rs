@@ -7,7 +7,7 @@ use std::time::Duration;
 use rand::Rng;
 use rand::rngs::SmallRng;
 use tokio::time::sleep;
-use waymark_client::{Admin, ConfigChange, DeleteRecordsBefore, OffsetSpec};
+use waymark_client_core::{Admin, ConfigChange, DeleteRecordsBefore, OffsetSpec};
 use waymark_proto::batch::{Compression, PlainRecord, decode, encode};
 
 use crate::compacted::calls::{Fetched, PartitionCaller};

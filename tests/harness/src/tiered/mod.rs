@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::future::RemoteHandle;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use waymark_client::{Admin, ConfigChange, ErrorCode, NewTopic};
+use waymark_client_core::{Admin, ConfigChange, ErrorCode, NewTopic};
 use waymark_proto::ids::TopicId;
 
 pub(crate) use self::clients::TOPIC;

@@ -8,7 +8,7 @@ use rand::Rng;
 use rand::rngs::SmallRng;
 use tokio::time::timeout;
 use tonic::Request;
-use waymark_client::{
+use waymark_client_core::{
     AtomicWriter, Client, Consumer, ConsumerConfig, ErrorClass, OffsetReset, ProducerConfig,
     ProducerRecord,
 };

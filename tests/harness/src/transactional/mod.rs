@@ -22,7 +22,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use waymark_client::{Admin, Client, ErrorCode, NewTopic, Result};
+use waymark_client_core::{Admin, Client, ErrorCode, NewTopic, Result};
 use waymark_proto::ids::TopicId;
 
 use self::atomic_workers::{Competitor, feed, run_member};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rand::Rng;
 use rand::rngs::SmallRng;
 use tokio::time::timeout;
-use waymark_client::{Client, ConsumerConfig, Result, StartAt};
+use waymark_client_core::{Client, ConsumerConfig, Result, StartAt};
 
 use super::shared::{OUTPUT_PARTITIONS, OUTPUTS, Workload, pause};
 use crate::sim_cluster::kafka::{KafkaNodes, fetch_committed};

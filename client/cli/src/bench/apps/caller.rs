@@ -3,15 +3,15 @@
 use futures::channel::mpsc;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
+use waymark_client_core::internal::{NodeLink, next_link, prefer_another_node};
 use waymark_proto::environment::Random;
 use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1 as wire;
 use wire::app_service_client::AppServiceClient;
 use wire::ticket_request::Purpose;
 
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::connections::NodeLink;
+use crate::Context;
+use crate::exit::Failure;
 
 pub(super) struct BenchApp {
     link: NodeLink,
@@ -35,8 +35,8 @@ impl BenchApp {
     pub(super) async fn connect(context: &Context<'_>, number: u32) -> Result<Self, Failure> {
         const TURNS: u32 = 60;
         let admin = context.global.connect().await?.admin();
-        (0..number % TURNS).for_each(|_| admin.prefer_another_node());
-        let link = admin.next_link().await?;
+        (0..number % TURNS).for_each(|_| prefer_another_node(&admin));
+        let link = next_link(&admin).await?;
         let stub =
             AppServiceClient::new(link.channel.clone()).max_decoding_message_size(MAX_MESSAGE);
         Ok(Self { link, stub, ticket: None })

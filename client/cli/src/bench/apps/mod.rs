@@ -13,8 +13,8 @@ mod waiting;
 use clap::{Args, Subcommand};
 
 use super::Measured;
-use crate::cli::Context;
-use crate::cli::exit::Failure;
+use crate::Context;
+use crate::exit::Failure;
 
 #[derive(Debug, Clone, Args)]
 pub struct AppsArguments {

@@ -12,9 +12,9 @@ use waymark_proto::v1 as wire;
 use super::super::throughput::WARM_UP;
 use super::super::{Load, LoadArguments, Measured, measured, megabytes, seconds};
 use super::caller::{BenchApp, new_group};
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::cli::measure::{per_second, whole};
+use crate::Context;
+use crate::exit::Failure;
+use crate::measure::{per_second, whole};
 
 /// The largest window of a subscription.
 const WINDOW: i32 = 1_000;

@@ -12,9 +12,9 @@ use waymark_proto::v1 as wire;
 use super::super::throughput::WARM_UP;
 use super::super::{Load, LoadArguments, Measured, in_words, measured, seconds};
 use super::caller::{BenchApp, BenchSubscription, new_group};
-use crate::cli::Context;
-use crate::cli::exit::Failure;
-use crate::cli::measure::Latencies;
+use crate::Context;
+use crate::exit::Failure;
+use crate::measure::Latencies;
 
 /// The pause after a record, in which the subscriber's commit ends and its poll begins.
 const PAUSE: Duration = Duration::from_millis(20);

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use waymark_client_core::ConsumerRecord;
 
-use crate::cli::measure::Latencies;
-use crate::record::ConsumerRecord;
+use crate::measure::Latencies;
 
 /// Tracks the deliveries of all partitions.
 #[derive(Debug, Default)]

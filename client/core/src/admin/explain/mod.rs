@@ -45,7 +45,7 @@ pub struct Facts<'a> {
 
 /// An account of a group's changes, with causes and advice.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Explanation {
     /// The group's name.
     pub group: String,
@@ -59,7 +59,7 @@ pub struct Explanation {
 
 /// One change of a group, from its trigger to the last partition move.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Round {
     /// The start time, Unix ms.
     pub time_ms: i64,
@@ -81,7 +81,7 @@ pub struct Round {
 
 /// An event that started a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Trigger {
     /// The cause.
     pub cause: Cause,
@@ -95,7 +95,7 @@ pub struct Trigger {
 
 /// A partition that got an owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Moved {
     /// `topic/partition`.
     pub partition: String,
@@ -109,7 +109,7 @@ pub struct Moved {
 
 /// A partition that is being revoked and has not been released.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Pending {
     /// `topic/partition`.
     pub partition: String,
@@ -121,7 +121,7 @@ pub struct Pending {
 
 /// A part of a change that took time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Phase {
     /// The kind of phase.
     pub name: PhaseName,
@@ -135,7 +135,7 @@ pub struct Phase {
 
 /// The parts of a change that take time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename_all = "snake_case"))]
 pub enum PhaseName {
     /// The time to detect a silent, absent or stuck member.
     Noticing,
@@ -145,7 +145,7 @@ pub enum PhaseName {
 
 /// An observation about a group, with advice.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Finding {
     /// The severity.
     pub gravity: Severity,

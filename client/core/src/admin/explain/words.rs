@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use crate::record::TopicPartition;
 
 /// Formats a duration in its two largest units: `850 ms`, `12.3 s`, `4 min 10 s`, `2 d 5 h`.
-pub(crate) fn span(ms: i64) -> String {
+pub fn span(ms: i64) -> String {
     let ms = ms.max(0);
     let (seconds, minutes, hours) = (ms / 1000, ms / 60_000, ms / 3_600_000);
     match ms {
@@ -28,12 +28,13 @@ pub(crate) fn duration(duration: Duration) -> String {
     span(millis(duration))
 }
 
-pub(crate) fn millis(duration: Duration) -> i64 {
+/// Converts a duration to milliseconds, saturating.
+pub fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// Formats Unix ms as RFC 3339, or as a plain number if it is before 1970.
-pub(crate) fn rfc3339(unix_ms: i64) -> String {
+pub fn rfc3339(unix_ms: i64) -> String {
     match u64::try_from(unix_ms) {
         // RFC 3339 ends with the year 9999.
         Ok(ms) if ms < 253_402_300_800_000 => {
@@ -44,13 +45,13 @@ pub(crate) fn rfc3339(unix_ms: i64) -> String {
 }
 
 /// `1 record`, `2 records`.
-pub(crate) fn count(number: impl Into<i128>, noun: &str) -> String {
+pub fn count(number: impl Into<i128>, noun: &str) -> String {
     let number = number.into();
     if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
 }
 
 /// Lists partitions by topic: `orders/0,1,2 and trades/4`. A long list becomes a count.
-pub(crate) fn partitions(all: &[TopicPartition]) -> String {
+pub fn partitions(all: &[TopicPartition]) -> String {
     const LISTED: usize = 8;
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for at in all {
@@ -69,7 +70,7 @@ pub(crate) fn partitions(all: &[TopicPartition]) -> String {
 }
 
 /// `a`, `a and b`, `a, b and c`.
-pub(crate) fn listed(all: &[String]) -> String {
+pub fn listed(all: &[String]) -> String {
     match all {
         [] => String::new(),
         [one] => one.clone(),

@@ -17,7 +17,7 @@ const HEADER_PREFIX: &[u8] = b"__dlq.";
 
 /// Why a job was given up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum LetterCause {
     /// A worker has rejected it.

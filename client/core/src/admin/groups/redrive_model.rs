@@ -81,7 +81,7 @@ impl RedriveOptions {
 
 /// What a redrive has done, or would do. Each record that it has read is in one of the counts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct RedriveReport {
     /// The topic with the letters.
@@ -108,7 +108,7 @@ pub struct RedriveReport {
 
 /// The original of a dead letter, which no longer exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct MissingOriginal {
     /// Its topic.

@@ -18,7 +18,7 @@ pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 /// The unfinished records of a share group. `locked` and `waiting` are up to a second old.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct ShareCounts {
     /// Records that a member holds.
@@ -31,7 +31,7 @@ pub struct ShareCounts {
 
 /// What became of a share group's records since its start or last reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct JobOutcomes {
     /// Records that a member has accepted.
@@ -91,7 +91,7 @@ impl ShareGroupLag {
 
 /// The settings of a share group.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct GroupSettings {
     /// By key.

@@ -20,7 +20,11 @@ impl Driver {
         else {
             return;
         };
-        tracing::debug!(topic = %at.topic, partition = at.partition, code = refusal.code.as_str_name(), "cursor ended");
+        tracing::debug!(
+            target: "waymark_client::consumer::driver::failed",
+            topic = %at.topic, partition = at.partition, code = refusal.code.as_str_name(),
+            "cursor ended"
+        );
         if refusal.code == FailureCode::OffsetOutOfRange {
             return self.out_of_range(run, &refusal);
         }
@@ -77,7 +81,7 @@ impl Driver {
 
     /// Logs and queues a notice about an event that does not stop reading.
     fn notify(&self, notice: Notice) {
-        tracing::warn!("{notice}");
+        tracing::warn!(target: "waymark_client::consumer::driver::failed", "{notice}");
         self.shared.lock().push_notice(notice);
         self.shared.returned.notify_one();
     }

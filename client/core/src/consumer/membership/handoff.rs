@@ -169,7 +169,10 @@ impl Membership {
             self.give_up_partition(&key, false);
         }
         if !overdue.is_empty() {
-            tracing::warn!(group = %self.member.group(), "revoked partitions were not given up in time");
+            tracing::warn!(
+                target: "waymark_client::consumer::membership::handoff",
+                group = %self.member.group(), "revoked partitions were not given up in time"
+            );
             self.lose(&overdue);
         }
     }

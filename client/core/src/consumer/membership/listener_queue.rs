@@ -118,10 +118,16 @@ async fn run(
     match tokio::time::timeout(limit, task).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
-            tracing::error!(hook = ?call.hook, %error, "the rebalance listener panicked")
+            tracing::error!(
+                target: "waymark_client::consumer::membership::listener_queue",
+                hook = ?call.hook, %error, "the rebalance listener panicked"
+            )
         }
         Err(_) => {
-            tracing::error!(hook = ?call.hook, ?limit, "the rebalance listener took too long and was cancelled")
+            tracing::error!(
+                target: "waymark_client::consumer::membership::listener_queue",
+                hook = ?call.hook, ?limit, "the rebalance listener took too long and was cancelled"
+            )
         }
     }
     call

@@ -224,7 +224,10 @@ impl Member {
             HoldingPhase::Starting | HoldingPhase::Announcing | HoldingPhase::Flowing
         ) {
             let left = Duration::from_millis(u64::try_from(revoke.deadline_ms).unwrap_or(0));
-            tracing::debug!(at = %holding.at, ?left, reason = revoke.reason, "partition revoked");
+            tracing::debug!(
+                target: "waymark_client::consumer::membership::member",
+                at = %holding.at, ?left, reason = revoke.reason, "partition revoked"
+            );
             holding.phase = HoldingPhase::Draining { deadline: now + left };
             changes.revoked.push(key);
         }
@@ -248,7 +251,11 @@ impl Member {
             {
                 if let Some(failure) = failure.filter(|f| f.retry() != wire::RetryClass::Done) {
                     let (code, at) = (failure.code().as_str_name(), &holding.at);
-                    tracing::warn!(%at, code, "partition given up too late: its next owner reads some records again");
+                    tracing::warn!(
+                        target: "waymark_client::consumer::membership::member",
+                        %at, code,
+                        "partition given up too late: its next owner reads some records again"
+                    );
                 }
                 *last = None;
             }

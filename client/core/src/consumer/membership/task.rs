@@ -188,7 +188,10 @@ impl Membership {
             (&self.link, self.exchange.oldest_unanswered())
             && now >= asked + patience
         {
-            tracing::warn!(group = %self.member.group(), "the coordinator does not answer");
+            tracing::warn!(
+                target: "waymark_client::consumer::membership::task",
+                group = %self.member.group(), "the coordinator does not answer"
+            );
             self.core.client.abandon_session(&session.address);
             self.link = CoordinatorLink::retry_at(now);
         }
@@ -329,7 +332,10 @@ impl Membership {
         match error {
             Error::Refused(refusal) => self.refused(&refusal),
             error => {
-                tracing::info!(group = %self.member.group(), %error, "session with the coordinator ended");
+                tracing::info!(
+                    target: "waymark_client::consumer::membership::task",
+                    group = %self.member.group(), %error, "session with the coordinator ended"
+                );
             }
         }
     }
@@ -361,7 +367,10 @@ impl Membership {
                 let topic = name.as_str().into();
                 let found = client.topic(&topic, client.config().request_timeout).await;
                 if let Err(Error::UnknownTopic { .. }) = found.map_err(|e| e.about_topic(&topic)) {
-                    tracing::warn!(topic = name, "subscribed to a topic that does not exist yet");
+                    tracing::warn!(
+                        target: "waymark_client::consumer::membership::task",
+                        topic = name, "subscribed to a topic that does not exist yet"
+                    );
                 }
             }
             FinishedWork::Nothing

@@ -50,8 +50,11 @@ impl Membership {
         let changes = self.member.apply(update, now);
         self.publish();
         if changes.answer {
-            tracing::debug!(group = %self.member.group(), generation = update.generation,
-                reason = update.reason().as_str_name(), "new group generation");
+            tracing::debug!(
+                target: "waymark_client::consumer::membership::updates",
+                group = %self.member.group(), generation = update.generation,
+                reason = update.reason().as_str_name(), "new group generation"
+            );
             self.next_heartbeat = now;
         }
         self.taken_away(&changes.lost);
@@ -63,7 +66,11 @@ impl Membership {
     pub(super) fn refused(&mut self, refusal: &ServerError) {
         let pause = self.backoff.pause(&self.core.client.config().random).max(refusal.retry_after);
         let group = self.member.group();
-        tracing::info!(%group, code = refusal.code.as_str_name(), message = refusal.message, "the coordinator refused a message of this member");
+        tracing::info!(
+            target: "waymark_client::consumer::membership::updates",
+            %group, code = refusal.code.as_str_name(), message = refusal.message,
+            "the coordinator refused a message of this member"
+        );
         if refusal.code == Code::InstanceInUse && !std::mem::replace(&mut self.warned_in_use, true)
         {
             let (group, by) = (Arc::clone(&group), refusal.message.as_str().into());
@@ -134,13 +141,19 @@ impl Membership {
 
     /// Logs a notice and queues it for the listener, if there is one.
     fn notify(&mut self, notice: Notice) {
-        tracing::warn!(member = %self.member.id, "{notice}");
+        tracing::warn!(
+            target: "waymark_client::consumer::membership::updates",
+            member = %self.member.id, "{notice}"
+        );
         self.listener_queue.push_notice(notice);
     }
 
     /// Ends the membership until the application acts. Every poll returns `error` meanwhile.
     fn end(&mut self, error: Error) {
-        tracing::error!(group = %self.member.group(), %error, "membership ended");
+        tracing::error!(
+            target: "waymark_client::consumer::membership::updates",
+            group = %self.member.group(), %error, "membership ended"
+        );
         self.lose_everything();
         self.link = CoordinatorLink::Closed;
         self.core.shared.lock().end(Some(error));

@@ -117,7 +117,10 @@ fn take_response(core: &ShareCore, node: i32, response: &wire::ReceiveResponse) 
 /// Keeps a failure for the application if it must know. Returns when to try again.
 fn note_failure(state: &mut ShareConsumerState, error: Error) -> Instant {
     use ErrorCode::{GroupNotFound, PartitionNotFound, TopicIdMismatch, TopicNotFound};
-    tracing::debug!(%error, "receiving records has failed");
+    tracing::debug!(
+        target: "waymark_client::consumer::share::driver",
+        %error, "receiving records has failed"
+    );
     if let Some(time) = retry_at(&error) {
         state.receiving.needs_metadata |= !error.is(ErrorCode::Throttled);
         return time;

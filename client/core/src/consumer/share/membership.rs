@@ -83,7 +83,10 @@ impl ShareMembership {
             }
             let mut status = self.status.lock().await;
             let Err(error) = self.heartbeat(&mut status).await else { continue };
-            tracing::debug!(%error, "a heartbeat to a share group has failed");
+            tracing::debug!(
+                target: "waymark_client::consumer::share::membership",
+                %error, "a heartbeat to a share group has failed"
+            );
             if is_no_member(&error) {
                 status.interval = None;
             } else if retry_at(&error).is_none() {

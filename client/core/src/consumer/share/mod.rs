@@ -47,6 +47,7 @@ const UNLOCK_WAIT: Duration = Duration::from_secs(5);
 /// worker should have at once. All waiting methods are cancel safe.
 ///
 /// ```no_run
+/// # use waymark_client_core as waymark_client;
 /// # fn send(_: &waymark_client::ConsumerRecord) -> bool { true }
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
 /// use waymark_client::ConsumerConfig;

@@ -8,8 +8,8 @@ use super::*;
 macro_rules! segment {
     ($codec:literal) => {
         (
-            include_bytes!(concat!("../../../../proto/tests/data/batches-", $codec, ".log")),
-            include_str!(concat!("../../../../proto/tests/data/batches-", $codec, ".jsonl")),
+            include_bytes!(concat!("../../../../../proto/tests/data/batches-", $codec, ".log")),
+            include_str!(concat!("../../../../../proto/tests/data/batches-", $codec, ".jsonl")),
         )
     };
 }

@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
-use waymark_client::{Client, ClientConfig};
+use waymark_client_core::{Client, ClientConfig};
 use waymark_node_base::compute::Compute;
 use waymark_node_config::Config;
 use waymark_node_consensus::env::{Clock, Env, Random, SystemClock};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, text};
 use prometheus_client::registry::Registry;
-use waymark_client::{
+use waymark_client_core::{
     ConsumerConfig, NewTopic, OffsetAndMetadata, ProducerConfig, ProducerRecord, StartAt,
     TopicPartition,
 };

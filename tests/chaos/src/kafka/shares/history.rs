@@ -3,7 +3,7 @@
 use std::fmt;
 use std::rc::Rc;
 
-use waymark_client::JobOutcomes;
+use waymark_client_core::JobOutcomes;
 
 use crate::kafka::history::PolledRecord;
 

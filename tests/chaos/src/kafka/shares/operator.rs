@@ -6,7 +6,9 @@ use std::io;
 use std::rc::Rc;
 
 use tokio::time::{Instant, sleep};
-use waymark_client::{Client, ClientConfig, ConsumerConfig, ConsumerRecord, GroupLag, StartAt};
+use waymark_client_core::{
+    Client, ClientConfig, ConsumerConfig, ConsumerRecord, GroupLag, StartAt,
+};
 use waymark_harness::oracle::Violation;
 use waymark_proto::dead_letter;
 

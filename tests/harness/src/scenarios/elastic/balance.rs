@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::AbortHandle;
 use tokio::time::sleep;
-use waymark_client::ClusterChange;
+use waymark_client_core::ClusterChange;
 use waymark_node_state::catalog::NodePhase;
 use waymark_node_state::command::ShardEntry;
 use waymark_proto::ids::{NodeId, ShardId};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use waymark_client::ClusterChange;
+use waymark_client_core::ClusterChange;
 use waymark_node_state::catalog::NodePhase;
 
 use super::{PAUSE_BALANCE, RESUME_BALANCE, SCRIPTED, ensure};

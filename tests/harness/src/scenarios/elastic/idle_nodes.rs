@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use waymark_client::NewTopic;
+use waymark_client_core::NewTopic;
 
 use super::{SCRIPTED, ensure};
 use crate::fault_kinds::FaultKind;

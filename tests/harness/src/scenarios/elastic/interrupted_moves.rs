@@ -1,7 +1,7 @@
 //! Scenario: at each stage of a move, a node that has a part in it dies, or an operator cancels
 //! it. Two consecutive seeds try each interruption at each stage.
 
-use waymark_client::ClusterChange;
+use waymark_client_core::ClusterChange;
 use waymark_node_state::catalog::NodePhase;
 use waymark_proto::ids::{NodeId, ShardId};
 

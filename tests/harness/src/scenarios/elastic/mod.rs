@@ -12,7 +12,7 @@ pub(super) mod unmounted_disks;
 use std::time::Duration;
 
 use futures::future::{AbortHandle, FutureExt as _, abortable};
-use waymark_client::{ClusterChange, ClusterLayout};
+use waymark_client_core::{ClusterChange, ClusterLayout};
 use waymark_node_state::catalog::{Move, NodePhase};
 use waymark_proto::ids::ShardId;
 

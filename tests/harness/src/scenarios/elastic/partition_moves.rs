@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::AbortHandle;
-use waymark_client::ClusterChange;
+use waymark_client_core::ClusterChange;
 use waymark_node_state::catalog::{PartitionMove, TopicEntry};
 use waymark_node_state::moves::MovePhase;
 use waymark_proto::ids::ShardId;

@@ -6,7 +6,7 @@ pub(crate) mod dropped_shard;
 use std::sync::Arc;
 use std::time::Duration;
 
-use waymark_client::ClusterChange;
+use waymark_client_core::ClusterChange;
 use waymark_node_state::Catalog;
 use waymark_node_state::catalog::NodePhase;
 use waymark_proto::ids::NodeId;

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use waymark_client::{ClusterChange, ErrorCode, NewTopic};
+use waymark_client_core::{ClusterChange, ErrorCode, NewTopic};
 use waymark_proto::ids::{NodeId, ShardId};
 use waymark_sim_disk::SimDisk;
 

@@ -1,7 +1,7 @@
 //! Makes the calls of a process that has been overtaken, or that has a bug. Each must be refused.
 
 use bytes::Bytes;
-use waymark_client::ErrorCode;
+use waymark_client_core::ErrorCode;
 use waymark_proto::batch::filler;
 use waymark_proto::v1 as wire;
 

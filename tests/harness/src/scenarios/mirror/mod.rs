@@ -8,7 +8,7 @@
 mod late_calls;
 mod reports;
 
-use waymark_client::{ConfigChange, MirrorState, OffsetSpec, TopicPartition};
+use waymark_client_core::{ConfigChange, MirrorState, OffsetSpec, TopicPartition};
 
 use crate::fault_kinds::FaultKind;
 use crate::mirrored::source_broker::{GROUP, RETENTION_MS};

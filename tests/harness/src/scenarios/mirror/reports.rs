@@ -1,6 +1,6 @@
 //! Checks that status, `verify` and `acls` report what an operator must know before a move.
 
-use waymark_client::MirrorState;
+use waymark_client_core::MirrorState;
 
 use crate::mirrored::source_broker::{COMPACTED, DELETE_RETENTION_MS, GROUP};
 use crate::mirrored::{

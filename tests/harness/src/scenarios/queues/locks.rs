@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use waymark_client::ConfigChange;
+use waymark_client_core::ConfigChange;
 
 use super::script::{ALL, QueueScript, fetching};
 use crate::fault_kinds::FaultKind;

@@ -1,7 +1,7 @@
 //! Scenario: a share group is reset and deleted, while old proposals arrive or its partition is
 //! away.
 
-use waymark_client::ConfigChange;
+use waymark_client_core::ConfigChange;
 
 use super::script::QueueScript;
 use crate::fault_kinds::FaultKind;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::RemoteHandle;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
-use waymark_client::{LeaderTransfer, NewTopic, TopicPartition};
+use waymark_client_core::{LeaderTransfer, NewTopic, TopicPartition};
 
 use crate::queued::{
     QueueMember, QueueWorkload, ShareCall, ShareDialect, ShareReply, ShareSnapshot, SimQueue, start,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::sleep;
-use waymark_client::{
+use waymark_client_core::{
     Client, OffsetSpec, ProducerConfig, ProducerRecord, RegistryError, SchemaDefinition, SchemaKey,
     SchemaType, TopicPartition,
 };

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::time::timeout;
-use waymark_client::Client;
+use waymark_client_core::Client;
 use waymark_mirror::{ClusterPair, MirrorError};
 
 use crate::compacted::connect;

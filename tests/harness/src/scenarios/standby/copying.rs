@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use waymark_client::{Client, ErrorCode, TopicPartition};
+use waymark_client_core::{Client, ErrorCode, TopicPartition};
 use waymark_proto::batch::PlainRecord;
 
 use super::billing::{Billing, GROUP, INVOICES, ORDERS, committed};

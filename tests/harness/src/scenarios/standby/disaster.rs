@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
 use tokio::time::sleep;
-use waymark_client::Client;
+use waymark_client_core::Client;
 use waymark_mirror::{SaveFolder, SwitchPlan};
 
 use super::billing::{Billing, orders_at};

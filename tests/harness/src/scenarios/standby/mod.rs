@@ -12,7 +12,7 @@ mod clusters;
 mod copying;
 mod disaster;
 
-use waymark_client::{Client, ErrorCode, NewTopic};
+use waymark_client_core::{Client, ErrorCode, NewTopic};
 
 use self::billing::{Billing, INVOICES, ORDERS};
 use self::clusters::Regions;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::time::{sleep, timeout};
-use waymark_client::{Admin, ShardReader};
+use waymark_client_core::{Admin, ShardReader};
 use waymark_node_base::compute::Compute;
 use waymark_node_config::BucketSection;
 use waymark_node_storage::backup::{

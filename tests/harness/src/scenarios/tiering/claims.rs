@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use waymark_client::DeleteRecordsBefore;
+use waymark_client_core::DeleteRecordsBefore;
 use waymark_node_state::tiering::UploadId;
 use waymark_node_storage::bucket::names::{self, PartitionFolder, UploadedObject};
 use waymark_proto::ids::ShardId;

@@ -2,7 +2,7 @@
 //! leave none of a key's values in any object. A rewrite must not outlive an offload.
 
 use tokio::time::Instant;
-use waymark_client::ConfigChange;
+use waymark_client_core::ConfigChange;
 use waymark_node_state::Command;
 use waymark_node_state::compaction::{CompactionEntry, CompactionStep};
 

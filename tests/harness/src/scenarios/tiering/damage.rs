@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use waymark_client::DeleteRecordsBefore;
+use waymark_client_core::DeleteRecordsBefore;
 use waymark_proto::ids::TopicPartition;
 
 use super::SOON;

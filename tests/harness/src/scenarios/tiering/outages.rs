@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
-use waymark_client::{ConfigChange, LeaderTransfer, TopicPartition};
+use waymark_client_core::{ConfigChange, LeaderTransfer, TopicPartition};
 use waymark_sim_disk::conditions::DiskCondition;
 
 use super::{AT_ONCE, SOON};

@@ -19,7 +19,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, StrBytes};
 use tokio::time::Instant;
 use uuid::Uuid;
-use waymark_client::Assignor;
+use waymark_client_core::Assignor;
 
 use super::super::operator::GROUP;
 use super::super::translation::{failed, number};

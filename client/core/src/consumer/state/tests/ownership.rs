@@ -7,7 +7,7 @@ use super::*;
 use crate::connections::StreamId;
 
 const STREAM: StreamId = StreamId { node: 1, incarnation: 1 };
-const BATCHES: &[u8] = include_bytes!("../../../../../proto/tests/data/batches-none.log");
+const BATCHES: &[u8] = include_bytes!("../../../../../../proto/tests/data/batches-none.log");
 
 fn at(partition: i32) -> TopicPartition {
     TopicPartition::new("t", partition)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_client::{Admin, ClusterChange, NewTopic, Result};
+use waymark_client_core::{Admin, ClusterChange, NewTopic, Result};
 use waymark_node_state::catalog::NodePhase;
 use waymark_proto::batch::PlainRecord;
 
