@@ -39,6 +39,7 @@ pub(crate) fn check_code(file: &RustFile) -> Vec<Finding> {
         }
     }
     findings.extend(loud_log_lines(file));
+    findings.extend(client_log_targets(file));
     if !file.is_product() {
         return findings;
     }
@@ -84,11 +85,28 @@ fn numbered_issues(lower: &str) -> Vec<usize> {
     found
 }
 
+fn log_calls(file: &RustFile) -> impl Iterator<Item = usize> {
+    let macros = ["trace!(", "debug!(", "info!(", "warn!(", "error!("];
+    macros.into_iter().flat_map(|name| calls(file, name))
+}
+
+/// Users filter logs by `waymark_client::…`, but the default target has the name of the core.
+fn client_log_targets(file: &RustFile) -> Vec<Finding> {
+    let Some(path) = file.path().strip_prefix("client/core/src/") else { return Vec::new() };
+    let module = path.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::");
+    let target = format!("target: \"waymark_client::{module}\"");
+    let has_target = |offset: &usize| {
+        let arguments = file.file.text[*offset..].split_once('(');
+        arguments.is_some_and(|(_, arguments)| arguments.trim_start().starts_with(&target))
+    };
+    let cure = format!("begin the log call with `{target}`");
+    log_calls(file).filter(|at| !has_target(at)).map(|at| file.finding(at, &cure)).collect()
+}
+
 /// A log message starts in lower case and has no full stop; variable data goes in fields.
 fn loud_log_lines(file: &RustFile) -> Vec<Finding> {
-    let macros = ["trace!(", "debug!(", "info!(", "warn!(", "error!("];
     let mut findings = Vec::new();
-    for offset in macros.iter().flat_map(|name| calls(file, name)) {
+    for offset in log_calls(file) {
         let end = closing(&file.code, offset + file.code[offset..].find('(').unwrap_or(0));
         let message = file.strings.iter().rfind(|(at, _)| (offset..end).contains(at));
         let Some((at, text)) = message else { continue };
@@ -207,6 +225,14 @@ mod tests {
     fn only_the_command_line_prints() {
         assert_eq!(code("node/broker/src/a.rs", "println!(\"a\")"), 1);
         assert_eq!(code("client/cli/src/a.rs", "println!(\"a\")"), 0);
+    }
+
+    #[test]
+    fn a_log_call_of_the_client_without_its_target_is_found() {
+        let found = |text: &str| code("client/core/src/a/mod.rs", text);
+        assert_eq!(found("warn!(target: \"waymark_client::a\", \"late\")"), 0);
+        assert_eq!(found("warn!(target: \"waymark_client::b\", \"late\")"), 1);
+        assert_eq!(found("warn!(\"late\")"), 1);
     }
 
     #[test]
