@@ -1,22 +1,56 @@
-//! Two attributes that turn an `async fn` into a function that returns a boxed future, in a form
-//! that compiles quickly. Neither changes when the body runs, or when an argument is dropped.
+//! Attributes that put the body of an `async fn` into a boxed future, in a form that compiles
+//! quickly. None changes when the body runs, or when an argument is dropped.
 
 use proc_macro::TokenStream;
 use quote::{ToTokens as _, format_ident, quote};
 use syn::visit_mut::{self, VisitMut};
 use syn::{
-    Block, FnArg, ImplItem, ImplItemFn, ItemImpl, Lifetime, ParenthesizedGenericArguments, Pat,
-    Receiver, ReceiverKind, ReturnType, Signature, TypeReference, parse_macro_input, parse_quote,
+    Block, Expr, FnArg, ImplItem, ImplItemFn, ItemImpl, Lifetime, ParenthesizedGenericArguments,
+    Pat, PatType, Receiver, ReceiverKind, ReturnType, Signature, TypeReference, Visibility,
+    parse_macro_input, parse_quote,
 };
 
 /// Boxes the future of an `async fn` without generic parameters, so that it is compiled once.
-/// Otherwise each crate that polls it compiles it again, with all that it awaits.
+/// Otherwise each crate that polls it compiles it again, with all that it awaits. The future is
+/// `Send`, unless the attribute is `#[boxed(?Send)]`.
 #[proc_macro_attribute]
-pub fn boxed(_: TokenStream, item: TokenStream) -> TokenStream {
+pub fn boxed(option: TokenStream, item: TokenStream) -> TokenStream {
+    let is_send = option.is_empty();
     let mut function = parse_macro_input!(item as ImplItemFn);
-    match box_future(&mut function) {
+    match box_future(&mut function, is_send) {
         Ok(_) => function.into_token_stream().into(),
         Err(error) => error.into_compile_error().into(),
+    }
+}
+
+/// Like [`macro@boxed`], for a method of a released API, which must remain an `async fn`. The
+/// method awaits a private boxed one that has its body.
+#[proc_macro_attribute]
+pub fn boxed_body(_: TokenStream, item: TokenStream) -> TokenStream {
+    let mut method = parse_macro_input!(item as ImplItemFn);
+    let mut private = method.clone();
+    if let Err(error) = box_future(&mut private, true) {
+        return error.into_compile_error().into();
+    }
+    private.attrs.retain(|attribute| !attribute.path().is_ident("doc"));
+    private.vis = Visibility::Inherited;
+    private.sig.ident = format_ident!("boxed_{}", method.sig.ident);
+    let arguments: Vec<_> = method.sig.inputs.iter_mut().map(pass_on).collect();
+    let name = &private.sig.ident;
+    method.block.stmts = parse_quote!(Self::#name(#(#arguments),*).await);
+    quote!(#method #private).into()
+}
+
+/// Returns the expression that passes an argument on. Its binding then needs no `mut`.
+fn pass_on(input: &mut FnArg) -> Expr {
+    match input {
+        FnArg::Receiver(Receiver { self_token, .. }) => parse_quote!(#self_token),
+        FnArg::Typed(PatType { pat, .. }) => {
+            if let Pat::Ident(binding) = &mut **pat {
+                binding.mutability = None;
+            }
+            parse_quote!(#pat)
+        }
     }
 }
 
@@ -32,7 +66,7 @@ pub fn async_impl(_: TokenStream, item: TokenStream) -> TokenStream {
         if let ImplItem::Fn(method) = item
             && method.sig.asyncness.is_some()
         {
-            match box_future(method) {
+            match box_future(method, true) {
                 Ok(borrows) => declare_lifetimes_of_trait(&mut method.sig, borrows),
                 Err(error) => return error.into_compile_error().into(),
             }
@@ -52,7 +86,7 @@ fn declare_lifetimes_of_trait(signature: &mut Signature, borrows: usize) {
 }
 
 /// Rewrites the function, and returns how many lifetimes its arguments had elided.
-fn box_future(function: &mut ImplItemFn) -> syn::Result<usize> {
+fn box_future(function: &mut ImplItemFn, is_send: bool) -> syn::Result<usize> {
     let signature = &mut function.sig;
     if signature.asyncness.take().is_none() || !signature.generics.params.is_empty() {
         let rule = "only an `async fn` without generic parameters can be boxed";
@@ -66,9 +100,10 @@ fn box_future(function: &mut ImplItemFn) -> syn::Result<usize> {
         ReturnType::Default => quote!(()),
         ReturnType::Type(_, output) => quote!(#output),
     };
+    let send = is_send.then(|| quote!(+ Send));
     signature.generics = parse_quote!(<'future>);
     signature.output = parse_quote! {
-        -> ::std::pin::Pin<Box<dyn ::std::future::Future<Output = #output> + Send + 'future>>
+        -> ::std::pin::Pin<Box<dyn ::std::future::Future<Output = #output> #send + 'future>>
     };
     let bindings = bind_arguments(signature).stmts;
     let body = &function.block;
