@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::time::Instant;
 use tonic::transport::Channel;
+use waymark_macros::boxed;
 use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1 as wire;
 use wire::atomic_write_service_client::AtomicWriteServiceClient;
@@ -80,6 +81,7 @@ fn service(link: &NodeLink) -> AtomicWriteServiceClient<Channel> {
     AtomicWriteServiceClient::new(link.channel.clone()).max_decoding_message_size(MAX_MESSAGE)
 }
 
+#[boxed]
 async fn init(
     client: &Client,
     name: &str,

@@ -4,6 +4,7 @@
 //! the same name in an application's extension trait.
 
 use bytes::Bytes;
+use waymark_macros::boxed;
 use waymark_proto::v1 as wire;
 
 pub use crate::config::pairs::{dial_for_any_protocol, is_known, is_path, security_among};
@@ -127,6 +128,7 @@ pub fn prefer_another_node(admin: &Admin) {
 ///
 /// # Errors
 /// If the node's address is invalid.
+#[boxed]
 pub async fn next_link(admin: &Admin) -> Result<NodeLink> {
     admin.client.call("connecting", Repeat::Harmless, |link, _| std::future::ready(Ok(link))).await
 }
@@ -143,6 +145,7 @@ pub async fn partition_count(client: &Client, topic: &str) -> Result<usize> {
 ///
 /// # Errors
 /// If a partition does not exist, or no node responds in time.
+#[boxed]
 pub async fn readable_ends(
     client: &Client,
     partitions: &[TopicPartition],

@@ -1,6 +1,7 @@
 //! Users, quotas, and the history of changes to them, to ACLs and to topics.
 
 use tonic::transport::Channel;
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::secret::Secret;
 use waymark_proto::v1 as wire;
 use waymark_proto::v1::access_service_client::AccessServiceClient;
@@ -16,7 +17,7 @@ pub(super) fn service(link: &NodeLink) -> AccessServiceClient<Channel> {
 
 /// Makes one call of the `service` in scope, with retries.
 macro_rules! call {
-    ($admin:expr, $what:literal, $method:ident, $request:expr) => {{
+    ($admin:expr, $what:expr, $method:ident, $request:expr) => {{
         let request = &$request;
         let attempt = |link: $crate::connections::NodeLink, timeout| async move {
             link.answer(service(&link).$method(link.call(request.clone(), timeout)).await)
@@ -95,6 +96,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to describe the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn list_users(&self) -> Result<Vec<User>> {
         let users = call!(self, "listing users", list_users, wire::ListUsersRequest {}).users;
         Ok(users.into_iter().map(|it| User { name: it.name, mechanisms: it.mechanisms }).collect())
@@ -116,6 +118,7 @@ impl Admin {
         self.store_password(name, password, true).await
     }
 
+    #[boxed]
     async fn store_password(
         &self,
         name: &str,
@@ -131,6 +134,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to alter the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn remove_user(&self, name: &str) -> Result<AccessChanged> {
         let request = wire::DeleteUserRequest { name: name.to_owned() };
         Ok(call!(self, "removing a user", delete_user, request).into())
@@ -140,6 +144,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to describe the cluster's configs, or when no node answers in time.
+    #[boxed_body]
     pub async fn list_quotas(&self) -> Result<Vec<Quota>> {
         let all = call!(self, "listing quotas", list_quotas, wire::ListQuotasRequest {}).quotas;
         let each = all.into_iter().map(|it| {
@@ -159,6 +164,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to alter the cluster's configs, or when no node answers in time.
+    #[boxed_body]
     pub async fn set_quota(&self, quota: Quota) -> Result<AccessChanged> {
         let Quota { user, client_id, producer_byte_rate, consumer_byte_rate, request_rate } = quota;
         let quota =
@@ -172,6 +178,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to describe the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn history(&self) -> Result<Vec<HistoryEntry>> {
         let all = call!(self, "reading the history", list_history, wire::ListHistoryRequest {});
         let each = all.entries.into_iter().map(|it| {

@@ -1,5 +1,6 @@
 //! ACLs: which principal may do what to which topics and groups.
 
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 pub use waymark_proto::v1::AclOperation;
 use waymark_proto::v1::AclResourceType;
@@ -153,6 +154,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to describe the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn list_acls(&self) -> Result<AclList> {
         let all = call!(self, "listing ACLs", list_acls, wire::ListAclsRequest {});
         Ok(AclList { acls: all.acls.into_iter().filter_map(Acl::read).collect(), mode: all.mode })
@@ -167,7 +169,7 @@ impl Admin {
             add: acls.into_iter().map(Acl::on_wire).collect(),
             remove: Vec::new(),
         };
-        Ok(call!(self, "adding ACLs", alter_acls, request).into())
+        self.alter_acls("adding ACLs", request).await
     }
 
     /// Removes those of these ACLs that exist.
@@ -179,7 +181,16 @@ impl Admin {
             add: Vec::new(),
             remove: acls.into_iter().map(Acl::on_wire).collect(),
         };
-        Ok(call!(self, "removing ACLs", alter_acls, request).into())
+        self.alter_acls("removing ACLs", request).await
+    }
+
+    #[boxed]
+    async fn alter_acls(
+        &self,
+        what: &'static str,
+        request: wire::AlterAclsRequest,
+    ) -> Result<AccessChanged> {
+        Ok(call!(self, what, alter_acls, request).into())
     }
 
     /// Removes and adds up to 10,000 ACLs together, all or none.
@@ -187,6 +198,7 @@ impl Admin {
     /// # Errors
     /// As [`Self::add_acls`].
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn replace_acls(&self, removed: &[Acl], added: &[Acl]) -> Result<AccessChanged> {
         let [remove, add] =
             [removed, added].map(|acls| acls.iter().cloned().map(Acl::on_wire).collect());
@@ -199,6 +211,7 @@ impl Admin {
     ///
     /// # Errors
     /// For another principal than the caller's, without the right to describe the cluster.
+    #[boxed_body]
     pub async fn test_acls(
         &self,
         principal: &str,

@@ -1,5 +1,6 @@
 //! The allowances of teams: how much each may have of what all share.
 
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 
 use super::access::call;
@@ -74,6 +75,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the node is of a release without allowances, or no node answers in time.
+    #[boxed_body]
     pub async fn list_allowances(&self) -> Result<AllowanceList> {
         let request = wire::ListAllowancesRequest {};
         let listed = call!(self, "listing allowances", list_allowances, request);
@@ -89,6 +91,7 @@ impl Admin {
     /// # Errors
     /// Without the right to alter the cluster's configs, for a team without a limit or a quota,
     /// before the end of an upgrade, or when no node answers in time.
+    #[boxed_body]
     pub async fn set_allowances(&self, change: AllowanceChange) -> Result<AccessChanged> {
         Ok(call!(self, "setting allowances", set_allowances, change.0).into())
     }

@@ -1,6 +1,7 @@
 //! Enables, disables and describes the audit topic.
 
 use tonic::transport::Channel;
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 use wire::audit_service_client::AuditServiceClient;
 
@@ -35,6 +36,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to describe the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn audit_status(&self) -> Result<AuditStatus> {
         let wire::DescribeAuditResponse { enabled, has_topic, uncopied_changes, .. } = call!(
             self,
@@ -50,6 +52,7 @@ impl Admin {
     /// # Errors
     /// Without the right to alter the cluster, before the end of an upgrade, if an ordinary topic
     /// has the name, or when no node answers in time.
+    #[boxed_body]
     pub async fn enable_audit(&self) -> Result<AccessChanged> {
         Ok(call!(self, "enabling the audit topic", enable_audit, wire::EnableAuditRequest {})
             .into())
@@ -59,6 +62,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to alter the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn disable_audit(&self) -> Result<AccessChanged> {
         Ok(call!(self, "disabling the audit topic", disable_audit, wire::DisableAuditRequest {})
             .into())

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use serde_json::Value;
+use waymark_macros::boxed;
 
 use super::{AUDIT_TOPIC, Admin};
 use crate::error::Result;
@@ -165,6 +166,7 @@ impl Admin {
         Ok(Some(found))
     }
 
+    #[boxed]
     async fn searched_range(
         &self,
         at: &TopicPartition,

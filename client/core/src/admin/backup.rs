@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
+use waymark_macros::boxed_body;
 use waymark_proto::ids::ClusterId;
 use waymark_proto::v1 as wire;
 use wire::backup_service_client::BackupServiceClient;
@@ -45,6 +46,7 @@ impl Admin {
     /// # Errors
     /// Without the right `cluster-action`, or if the shard's leader does not answer in time.
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn read_shard(&self, shard: u32) -> Result<ShardReader> {
         let opened = self.call("reading a shard", |link, _| async move {
             let answer = self.read_shard_at(self.client.bulk_link_to(&link.address)?, shard).await;

@@ -1,6 +1,7 @@
 //! Tiered storage: the tiers of a topic, and checking and claiming the cluster's bucket.
 
 use tonic::transport::Channel;
+use waymark_macros::boxed_body;
 use waymark_proto::ids::ClusterId;
 use waymark_proto::v1 as wire;
 use wire::bucket_service_client::BucketServiceClient;
@@ -176,6 +177,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the topic does not exist, or no node answers in time.
+    #[boxed_body]
     pub async fn describe_tiers(&self, topic: &str) -> Result<Vec<PartitionTiers>> {
         let answer = self.call("describing tiers", |link, timeout| async move {
             let request = wire::DescribeTiersRequest { topic: Some(topic_ref(topic)) };
@@ -197,6 +199,7 @@ impl Admin {
     /// # Errors
     /// When the right to alter the cluster is missing, or no node answers in time. A bucket that
     /// fails is no error: see [`NodeBucket::faults`].
+    #[boxed_body]
     pub async fn check_bucket(&self) -> Result<BucketCheck> {
         let answer = self.call("checking the bucket", |link, timeout| async move {
             let call = link.call(wire::CheckBucketRequest {}, timeout);
@@ -222,6 +225,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the answering node has no bucket, the bucket fails, or no node answers in time.
+    #[boxed_body]
     pub async fn claim_bucket(&self) -> Result<()> {
         let answer = self.call("claiming the bucket", |link, timeout| async move {
             let call = link.call(wire::ClaimBucketRequest {}, timeout);

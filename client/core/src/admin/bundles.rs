@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tonic::transport::Channel;
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 use wire::bundle_service_client::BundleServiceClient;
 
@@ -46,6 +47,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the partition does not exist, or its leader does not answer in time.
+    #[boxed_body]
     pub async fn describe_offloaded_damage(&self, at: &TopicPartition) -> Result<OffloadedDamage> {
         let answer = self.verify_bundles(at, None).await?;
         let mut unreadable = Vec::new();
@@ -73,6 +75,7 @@ impl Admin {
         Ok(damage)
     }
 
+    #[boxed]
     async fn verify_bundles(
         &self,
         at: &TopicPartition,
@@ -104,24 +107,30 @@ impl Admin {
         let mut lost = Vec::new();
         let mut from_offset = 0;
         loop {
-            let answer = self.client.slow_call(
-                "repairing a bundle",
-                REPAIR_TIME,
-                |link, timeout| async move {
-                    let request = wire::RepairBundleRequest {
-                        topic: Some(topic_ref(&at.topic)),
-                        partition: Some(at.partition),
-                        from_offset,
-                        accept_loss,
-                    };
-                    link.answer(service(&link).repair_bundle(link.call(request, timeout)).await)
-                },
-            );
-            let answer = answer.await?;
+            let answer = self.repair_bundle(at, from_offset, accept_loss).await?;
             let Some(next_offset) = answer.next_offset else { return Ok(()) };
             append(&mut lost, answer.lost);
             report(&lost);
             from_offset = next_offset;
         }
+    }
+
+    #[boxed]
+    async fn repair_bundle(
+        &self,
+        at: &TopicPartition,
+        from_offset: i64,
+        accept_loss: bool,
+    ) -> Result<wire::RepairBundleResponse> {
+        let attempt = |link: NodeLink, timeout| async move {
+            let request = wire::RepairBundleRequest {
+                topic: Some(topic_ref(&at.topic)),
+                partition: Some(at.partition),
+                from_offset,
+                accept_loss,
+            };
+            link.answer(service(&link).repair_bundle(link.call(request, timeout)).await)
+        };
+        self.client.slow_call("repairing a bundle", REPAIR_TIME, attempt).await
     }
 }

@@ -1,5 +1,6 @@
 //! Cluster administration: nodes, health, upgrades, replica comparison and leader transfer.
 
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::ids::ClusterId;
 use waymark_proto::v1 as wire;
 
@@ -19,6 +20,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time.
+    #[boxed_body]
     pub async fn server_info(&self) -> Result<ServerInfo> {
         self.call("describing a node", |link, timeout| async move {
             let call = link.call(wire::GetServerInfoRequest::default(), timeout);
@@ -36,6 +38,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time.
+    #[boxed_body]
     pub async fn describe_cluster(&self) -> Result<ClusterDescription> {
         self.call("describing the cluster", |link, timeout| async move {
             let call = link.call(wire::DescribeClusterRequest::default(), timeout);
@@ -52,6 +55,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time.
+    #[boxed_body]
     pub async fn health(&self) -> Result<Health> {
         self.call("checking the health of the cluster", |link, timeout| async move {
             let call = link.call(wire::GetHealthRequest::default(), timeout);
@@ -73,6 +77,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time, or the responding node is too old to support the call.
+    #[boxed_body]
     pub async fn describe_upgrade(&self) -> Result<UpgradeDescription> {
         self.call("reading the versions of the nodes", |link, timeout| async move {
             let call = link.call(wire::DescribeUpgradeRequest::default(), timeout);
@@ -90,6 +95,7 @@ impl Admin {
     ///
     /// # Errors
     /// When a node is down or runs a program that is too old; the error names it.
+    #[boxed_body]
     pub async fn finish_upgrade(&self) -> Result<Vec<String>> {
         self.call("finishing the upgrade", |link, timeout| async move {
             let call = link.call(wire::FinalizeFeaturesRequest::default(), timeout);
@@ -109,6 +115,14 @@ impl Admin {
         topics: impl IntoIterator<Item = S>,
     ) -> Result<Vec<ReplicaComparison>> {
         let topics: Vec<_> = topics.into_iter().map(|name| topic_ref(name.as_ref())).collect();
+        self.compare_replicas(topics).await
+    }
+
+    #[boxed]
+    async fn compare_replicas(
+        &self,
+        topics: Vec<wire::TopicRef>,
+    ) -> Result<Vec<ReplicaComparison>> {
         let request = &wire::VerifyReplicasRequest { topics, ..Default::default() };
         self.call("comparing replicas", |link, timeout| async move {
             let call = link.call(request.clone(), timeout);
@@ -122,6 +136,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time, or the responding node is too old to support the call.
+    #[boxed_body]
     pub async fn verify_state(&self) -> Result<Vec<StateVerdict>> {
         self.call("comparing replicas", |link, timeout| async move {
             let call = link.call(wire::VerifyStateRequest::default(), timeout);
@@ -140,6 +155,11 @@ impl Admin {
         moves: impl IntoIterator<Item = LeaderTransfer>,
     ) -> Result<Vec<Result<()>>> {
         let moves: Vec<LeaderTransfer> = moves.into_iter().collect();
+        self.send_transfers(moves).await
+    }
+
+    #[boxed]
+    async fn send_transfers(&self, moves: Vec<LeaderTransfer>) -> Result<Vec<Result<()>>> {
         self.each("moving leaders", moves, |link, timeout, moves| async move {
             let to_wire = |moved: LeaderTransfer| wire::LeaderMove {
                 topic: Some(topic_ref(&moved.at.topic)),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
 use tonic::transport::Channel;
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 use wire::compaction_service_client::CompactionServiceClient;
 
@@ -102,6 +103,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the topic does not exist, or no node answers in time.
+    #[boxed_body]
     pub async fn describe_compaction(&self, topic: &str) -> Result<Vec<PartitionCompaction>> {
         let answer = self.call("describing compaction", |link, timeout| async move {
             let request = wire::DescribeCompactionRequest { topic: Some(topic_ref(topic)) };
@@ -147,6 +149,7 @@ impl Admin {
         self.erase(topic, ErasedValues::ReplacedBelow(ends), within).await
     }
 
+    #[boxed]
     async fn erase(&self, topic: &str, scope: ErasedValues, within: Duration) -> Result<Erasure> {
         let began = Instant::now();
         let described = only(self.describe_topics([topic]).await?)?;

@@ -1,5 +1,6 @@
 //! Topic settings, under Kafka's key names. The cluster validates keys and values.
 
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 
 use super::model::{ConfigChange, ConfigEntry, TopicConfig};
@@ -14,6 +15,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the topic does not exist or no node answers in time.
+    #[boxed_body]
     pub async fn describe_configs(&self, topic: &str) -> Result<TopicConfig> {
         let outcome = self
             .each("describing settings", vec![topic], |link, timeout, topics| async move {
@@ -41,13 +43,14 @@ impl Admin {
         changes: impl IntoIterator<Item = ConfigChange>,
         expected_version: Option<i64>,
     ) -> Result<()> {
-        self.send_configs(topic, changes, expected_version, false).await
+        self.send_configs(topic, changes.into_iter().collect(), expected_version, false).await
     }
 
+    #[boxed]
     pub(super) async fn send_configs(
         &self,
         topic: &str,
-        changes: impl IntoIterator<Item = ConfigChange>,
+        changes: Vec<ConfigChange>,
         expected_version: Option<i64>,
         validate_only: bool,
     ) -> Result<()> {

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use waymark_macros::boxed;
 use waymark_proto::failure::FailureCode;
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;
@@ -25,6 +26,11 @@ impl Admin {
         topics: impl IntoIterator<Item = S>,
     ) -> Result<Vec<Result<()>>> {
         let names: Vec<String> = topics.into_iter().map(Into::into).collect();
+        self.delete_by_name(names).await
+    }
+
+    #[boxed]
+    async fn delete_by_name(&self, names: Vec<String>) -> Result<Vec<Result<()>>> {
         let ids = self.topic_ids(names.clone()).await?;
         let known = names.iter().zip(&ids).filter_map(|(name, id)| {
             let topic_id = Bytes::copy_from_slice(&id.as_ref().ok()?.0);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use waymark_macros::boxed_body;
 
 use super::model::{LeaderTransfer, LeadersMoved, PartitionDescription};
 use super::{Admin, PartialFailure};
@@ -20,6 +21,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time.
+    #[boxed_body]
     pub async fn transfer_leaders_from(&self, node: i32) -> Result<LeadersMoved> {
         self.transfer_leaders_in_steps(node).await.map_err(|failure| failure.error)
     }
@@ -29,6 +31,7 @@ impl Admin {
     /// # Errors
     /// As there, with the number of leaders that have moved.
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn transfer_leaders_in_steps(
         &self,
         node: i32,

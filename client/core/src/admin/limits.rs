@@ -1,6 +1,7 @@
 //! The limits of tenants: the partitions and the stored bytes under a prefix.
 
 use tonic::transport::Channel;
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 use wire::limit_service_client::LimitServiceClient;
 
@@ -79,6 +80,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the node is of a release without limits, or no node answers in time.
+    #[boxed_body]
     pub async fn list_limits(&self) -> Result<Vec<TenantUsage>> {
         let listed = call!(self, "listing limits", list_limits, wire::ListLimitsRequest {});
         let usage = |tenant: wire::TenantUsage| TenantUsage {
@@ -97,6 +99,7 @@ impl Admin {
     /// # Errors
     /// Without the right to alter the cluster's configs, before the end of an upgrade, or when no
     /// node answers in time.
+    #[boxed_body]
     pub async fn set_limit(&self, change: LimitChange) -> Result<AccessChanged> {
         let LimitChange { prefix, max_partitions, max_stored_bytes } = change;
         let request = wire::SetLimitRequest { prefix, max_partitions, max_stored_bytes };

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 pub use waymark_proto::v1::Metric;
 
@@ -91,6 +92,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to describe what is selected, or when no node answers in time.
+    #[boxed_body]
     pub async fn metric_history(&self, selection: &MetricSelection) -> Result<MetricHistory> {
         let request = wire::GetMetricHistoryRequest {
             totals: selection.totals,

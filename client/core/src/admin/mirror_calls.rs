@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tonic::transport::Channel;
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 use wire::mirror_service_client::MirrorServiceClient;
 
@@ -35,6 +36,7 @@ impl Admin {
 #[allow(clippy::missing_errors_doc, reason = "mirror.proto names the failures of each call")]
 impl MirrorCalls {
     /// Describes these topics, or else all that are mirrors or were.
+    #[boxed_body]
     pub async fn describe(&self, topics: &[String]) -> Result<Vec<wire::MirrorTopic>> {
         let topics = topics.iter().map(|name| topic_ref(name)).collect();
         let request = wire::DescribeMirrorsRequest { topics };
@@ -42,6 +44,7 @@ impl MirrorCalls {
     }
 
     /// Creates, follows, promotes or adopts a topic.
+    #[boxed_body]
     pub async fn change(&self, change: wire::change_mirror_request::Change) -> Result<()> {
         let request = wire::ChangeMirrorRequest { change: Some(change) };
         call!(self.0, "changing a mirror topic", change_mirror, request);
@@ -49,6 +52,7 @@ impl MirrorCalls {
     }
 
     /// Asks whether a topic could be created, and creates nothing.
+    #[boxed_body]
     pub async fn validate(&self, topic: wire::NewTopic) -> Result<()> {
         use super::topics::service;
         let request =
@@ -58,6 +62,7 @@ impl MirrorCalls {
     }
 
     /// Makes one attempt at the partition's leader, and looks the leader up again if that fails.
+    #[boxed_body]
     pub async fn import_batches(
         &self,
         topic: &Arc<str>,
@@ -86,18 +91,21 @@ impl MirrorCalls {
     }
 
     /// Records that a partition had the same keys as its source.
+    #[boxed_body]
     pub async fn confirm_verified(&self, request: wire::ConfirmVerifiedRequest) -> Result<()> {
         call!(self.0, "confirming a verification", confirm_verified, request);
         Ok(())
     }
 
     /// Returns a group's committed offsets, with their origins.
+    #[boxed_body]
     pub async fn offsets(&self, group: &str) -> Result<wire::DescribeMirroredOffsetsResponse> {
         let request = wire::DescribeMirroredOffsetsRequest { group_id: group.to_owned() };
         Ok(call!(self.0, "reading mirrored offsets", describe_mirrored_offsets, request))
     }
 
     /// Imports offsets, and returns for each whether it was taken.
+    #[boxed_body]
     pub async fn import_offsets(&self, request: wire::ImportOffsetsRequest) -> Result<Vec<bool>> {
         Ok(call!(self.0, "importing offsets", import_offsets, request).imported)
     }

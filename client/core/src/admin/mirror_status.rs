@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 
 use super::mirror_reports::{LastReports, PairStatus, abandoned_copy};
@@ -123,6 +124,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time.
+    #[boxed_body]
     pub async fn mirror_status(&self) -> Result<MirrorStatus> {
         let calls = self.mirror_calls();
         let pair = match self.standby_calls().describe().await {

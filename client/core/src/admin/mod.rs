@@ -4,6 +4,9 @@
 //! client-generated ids and deleted by id, partition counts are totals, offset resets are
 //! conditional on the generation seen, and all other requests state a target, not a delta.
 //!
+//! A call must be compiled once, not in each crate that awaits it. So a method is `#[boxed_body]`,
+//! or it converts its generic arguments and awaits a `#[boxed]` one.
+//!
 //! - `topics`, `deletion`, `configs`, `offsets`, `groups`, `cluster`: the calls; `model`: types.
 //! - `access`, `acl`, `roles`: users, quotas, the history of changes, ACLs and roles.
 //! - `rotation`: old passwords that stay valid for a time, and revoked certificates.
@@ -166,10 +169,10 @@ impl Client {
 
 impl Admin {
     /// Sends an idempotent request to any node, retrying even after a lost response.
-    fn call<T, F: Future<Output = Result<T>>>(
+    fn call<T: Send, F: Future<Output = Result<T>> + Send>(
         &self,
         what: &'static str,
-        attempt: impl Fn(NodeLink, Duration) -> F,
+        attempt: impl Fn(NodeLink, Duration) -> F + Sync,
     ) -> impl Future<Output = Result<T>> {
         self.client.call(what, Repeat::Harmless, attempt)
     }
@@ -179,11 +182,12 @@ impl Admin {
         &self,
         what: &'static str,
         items: Vec<I>,
-        send: impl Fn(NodeLink, Duration, Vec<I>) -> F,
+        send: impl Fn(NodeLink, Duration, Vec<I>) -> F + Sync,
     ) -> Result<Outcomes<T>>
     where
-        I: Clone,
-        F: Future<Output = Result<Outcomes<T>>>,
+        I: Clone + Send + Sync,
+        T: Send,
+        F: Future<Output = Result<Outcomes<T>>> + Send,
     {
         let open: Vec<Option<Result<T>>> = items.iter().map(|_| None).collect();
         let (outcomes, items, send) = (&Mutex::new(open), &items, &send);

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use tonic::transport::Channel;
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 use waymark_proto::v1::node_service_client::NodeServiceClient;
 
@@ -207,6 +208,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time, or the responding node is too old to support the call.
+    #[boxed_body]
     pub async fn describe_layout(&self) -> Result<ClusterLayout> {
         let request = wire::DescribeLayoutRequest {};
         Ok(self.learn(call!(self, "describing the nodes", describe_layout, request)))
@@ -217,6 +219,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time, or the cluster refuses the change; the error names the cure.
+    #[boxed_body]
     pub async fn change_cluster(&self, change: &ClusterChange) -> Result<ClusterLayout> {
         Ok(self.learn(call!(self, "changing the cluster", change_cluster, change.request(false))))
     }
@@ -225,6 +228,7 @@ impl Admin {
     ///
     /// # Errors
     /// As [`Self::change_cluster`].
+    #[boxed_body]
     pub async fn plan_change(&self, change: &ClusterChange) -> Result<ClusterLayout> {
         Ok(self.learn(call!(self, "planning a change", change_cluster, change.request(true))))
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 
 use super::Admin;
@@ -23,7 +24,15 @@ impl Admin {
         spec: OffsetSpec,
     ) -> Result<Vec<ListedOffset>> {
         let partitions: Vec<TopicPartition> = partitions.into_iter().map(Into::into).collect();
-        let partitions = &partitions[..];
+        self.fetch_offsets(&partitions, spec).await
+    }
+
+    #[boxed]
+    async fn fetch_offsets(
+        &self,
+        partitions: &[TopicPartition],
+        spec: OffsetSpec,
+    ) -> Result<Vec<ListedOffset>> {
         self.call("listing offsets", |link, timeout| async move {
             rpc::list_offsets(&link, partitions, spec, wire::Isolation::ReadCommitted, timeout)
                 .await
@@ -35,6 +44,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time.
+    #[boxed_body]
     pub async fn list_group_offsets(&self, group: &str) -> Result<Vec<GroupOffset>> {
         self.call("reading committed offsets", |link, timeout| async move {
             rpc::committed(&link, group, &[], false, timeout).await
@@ -58,6 +68,15 @@ impl Admin {
     {
         let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
             offsets.into_iter().map(|(at, offset)| (at.into(), offset.into())).collect();
+        self.send_commit(group, offsets).await
+    }
+
+    #[boxed]
+    async fn send_commit(
+        &self,
+        group: &str,
+        offsets: BTreeMap<TopicPartition, OffsetAndMetadata>,
+    ) -> Result<()> {
         let member_id = member_id(self.client.config().random.next_id());
         let mut request = wire::CommitOffsetsRequest {
             group_id: group.to_owned(),
@@ -93,6 +112,15 @@ impl Admin {
         partitions: impl IntoIterator<Item = P>,
     ) -> Result<Vec<Result<()>>> {
         let partitions: Vec<TopicPartition> = partitions.into_iter().map(Into::into).collect();
+        self.send_offset_deletions(group, partitions).await
+    }
+
+    #[boxed]
+    async fn send_offset_deletions(
+        &self,
+        group: &str,
+        partitions: Vec<TopicPartition>,
+    ) -> Result<Vec<Result<()>>> {
         self.each(
             "deleting committed offsets",
             partitions,

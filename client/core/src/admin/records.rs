@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use waymark_macros::boxed_body;
 use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1 as wire;
 use wire::fetch_service_client::FetchServiceClient;
@@ -47,6 +48,7 @@ impl Admin {
     /// # Errors
     /// When the offset is not in the log, the right to read is missing, or the partition's leader
     /// does not answer in time.
+    #[boxed_body]
     pub async fn read_records(
         &self,
         at: &TopicPartition,

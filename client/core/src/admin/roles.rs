@@ -1,5 +1,6 @@
 //! Roles, and the ready-made sets of ACLs that they usually get.
 
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 
 use super::Admin;
@@ -64,6 +65,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to describe the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn list_roles(&self) -> Result<Vec<Role>> {
         let roles = call!(self, "listing roles", list_roles, wire::ListRolesRequest {}).roles;
         Ok(roles.into_iter().map(|wire::Role { name, users }| Role { name, users }).collect())
@@ -80,7 +82,7 @@ impl Admin {
     ) -> Result<AccessChanged> {
         let add = users.into_iter().map(Into::into).collect();
         let request = wire::AlterRoleRequest { role: role.to_owned(), add, remove: Vec::new() };
-        Ok(call!(self, "giving a role", alter_role, request).into())
+        self.alter_role("giving a role", request).await
     }
 
     /// Takes a role from those of these users that have it, also on their open connections.
@@ -94,6 +96,15 @@ impl Admin {
     ) -> Result<AccessChanged> {
         let remove = users.into_iter().map(Into::into).collect();
         let request = wire::AlterRoleRequest { role: role.to_owned(), add: Vec::new(), remove };
-        Ok(call!(self, "taking a role away", alter_role, request).into())
+        self.alter_role("taking a role away", request).await
+    }
+
+    #[boxed]
+    async fn alter_role(
+        &self,
+        what: &'static str,
+        request: wire::AlterRoleRequest,
+    ) -> Result<AccessChanged> {
+        Ok(call!(self, what, alter_role, request).into())
     }
 }

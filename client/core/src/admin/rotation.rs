@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tonic::transport::Channel;
+use waymark_macros::boxed_body;
 use waymark_proto::secret::Secret;
 use waymark_proto::v1 as wire;
 use waymark_proto::v1::rotation_service_client::RotationServiceClient;
@@ -80,6 +81,7 @@ impl Admin {
     /// # Errors
     /// As [`Self::set_password`]; also if this client has logged in with an old password of that
     /// user, or an upgrade is unfinished.
+    #[boxed_body]
     pub async fn rotate_password(
         &self,
         name: &str,
@@ -100,6 +102,7 @@ impl Admin {
     ///
     /// # Errors
     /// As [`Self::rotate_password`].
+    #[boxed_body]
     pub async fn end_old_passwords(&self, name: &str) -> Result<AccessChanged> {
         let request = wire::EndOldPasswordsRequest { name: name.to_owned() };
         Ok(call!(self, "ending old passwords", end_old_passwords, request).into())
@@ -109,6 +112,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to describe the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn list_old_passwords(&self) -> Result<Vec<OldPassword>> {
         let request = wire::ListOldPasswordsRequest {};
         let listed = call!(self, "listing old passwords", list_old_passwords, request);
@@ -122,6 +126,7 @@ impl Admin {
     /// # Errors
     /// Without the right to alter the cluster; with `CONDITION_FAILED` if the revocation needs
     /// force.
+    #[boxed_body]
     pub async fn revoke_certificate(
         &self,
         certificate: CertificateToRevoke,
@@ -135,6 +140,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to alter the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn unrevoke_certificate(&self, id: &str) -> Result<AccessChanged> {
         let request = wire::UnrevokeCertificateRequest { id: id.to_owned() };
         Ok(call!(self, "taking a revocation back", unrevoke_certificate, request).into())
@@ -144,6 +150,7 @@ impl Admin {
     ///
     /// # Errors
     /// Without the right to describe the cluster, or when no node answers in time.
+    #[boxed_body]
     pub async fn list_revoked_certificates(&self) -> Result<Vec<RevokedCertificate>> {
         let request = wire::ListRevokedCertificatesRequest {};
         let listed = call!(self, "listing revocations", list_revoked_certificates, request);

@@ -2,6 +2,7 @@
 
 use tonic::transport::Channel;
 use uuid::Uuid;
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::schemas::{
     CompatibilityLevel, RegistryError, RegistryMode, SchemaContract, SchemaDefinition, SchemaKey,
     SchemaType,
@@ -170,6 +171,7 @@ impl Admin {
         self.get_schema(key, true).await
     }
 
+    #[boxed]
     async fn get_schema(&self, key: SchemaKey, is_verbatim: bool) -> Result<RegisteredSchema> {
         let (id, guid) = match key {
             SchemaKey::Id(id) => (id, Vec::new()),
@@ -195,6 +197,7 @@ impl Admin {
     }
 
     /// Lists the subjects whose names begin with `prefix`.
+    #[boxed_body]
     pub async fn list_subjects(&self, prefix: &str) -> Result<SubjectListings> {
         let request = wire::ListSubjectsRequest { prefix: prefix.to_owned() };
         let answer = call!(self, "listing subjects", list_subjects, request);
@@ -212,6 +215,7 @@ impl Admin {
     }
 
     /// Returns the versions and the settings of a subject.
+    #[boxed_body]
     pub async fn describe_subject(&self, subject: &str) -> Result<SubjectDescription> {
         let request = wire::DescribeSubjectRequest { subject: subject.to_owned() };
         let answer = call!(self, "describing a subject", describe_subject, request);
@@ -223,6 +227,7 @@ impl Admin {
     }
 
     /// Gives a subject a new version, unless it has one with this schema.
+    #[boxed_body]
     pub async fn register_schema(
         &self,
         subject: &str,
@@ -235,6 +240,7 @@ impl Admin {
 
     /// Like [`Self::register_schema`], with the id and the version of another registry.
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn import_schema(
         &self,
         request: wire::RegisterSchemaRequest,
@@ -245,6 +251,7 @@ impl Admin {
 
     /// Like [`Self::import_schema`], with metadata and rules.
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn import_schema_with(
         &self,
         request: wire::RegisterSchemaRequest,
@@ -257,6 +264,7 @@ impl Admin {
     }
 
     /// Returns why a subject would refuse a schema, and registers nothing. Ignores its contract.
+    #[boxed_body]
     pub async fn check_schema(
         &self,
         subject: &str,
@@ -268,6 +276,7 @@ impl Admin {
     }
 
     /// Deletes versions. Their records can still be decoded, until a permanent deletion follows.
+    #[boxed_body]
     pub async fn delete_versions(
         &self,
         subject: &str,
@@ -281,6 +290,7 @@ impl Admin {
     }
 
     /// Changes the settings of a subject, or else of the whole registry.
+    #[boxed_body]
     pub async fn alter_registry(
         &self,
         subject: Option<&str>,
@@ -291,6 +301,7 @@ impl Admin {
 
     /// Makes all of these changes, or none.
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn alter_registry_at_once(
         &self,
         subject: Option<&str>,

@@ -1,6 +1,8 @@
 //! Changes of topics that take several calls, for commands and the console. Each checks before it
 //! changes anything, and says what it has done if it fails nevertheless.
 
+use waymark_macros::boxed_body;
+
 use super::explain::words::count;
 use super::{Admin, ConfigChange, DeleteRecordsBefore, only};
 use crate::error::{Error, Result};
@@ -35,6 +37,7 @@ impl Admin {
     /// # Errors
     /// As [`Self::add_partitions`] and [`Self::alter_configs`].
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn alter_topic(
         &self,
         topic: &str,
@@ -68,6 +71,7 @@ impl Admin {
     /// # Errors
     /// With that partition's refusal, or when no node answers in time.
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn delete_records_checked(
         &self,
         topic: &str,

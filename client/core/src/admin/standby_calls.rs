@@ -1,6 +1,7 @@
 //! The calls with which `waymark standby` and `waymark mirror` keep a pair, in generated messages.
 
 use tonic::transport::Channel;
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 use wire::standby_service_client::StandbyServiceClient;
 
@@ -31,6 +32,7 @@ impl Admin {
 #[allow(clippy::missing_errors_doc, reason = "standby.proto names the failures of each call")]
 impl StandbyCalls {
     /// Describes the cluster's role, and the reports of its mirrors.
+    #[boxed_body]
     pub async fn describe(&self) -> Result<wire::DescribePairResponse> {
         Ok(call!(
             self.0,
@@ -41,6 +43,7 @@ impl StandbyCalls {
     }
 
     /// Returns how far the cluster had copied each topic at its failover.
+    #[boxed_body]
     pub async fn copied_ends(&self) -> Result<Vec<wire::CopiedEnds>> {
         let request = wire::DescribePairRequest { with_copied_ends: true };
         Ok(call!(self.0, "describing the pair", describe_pair, request).copied_ends)
@@ -48,6 +51,7 @@ impl StandbyCalls {
 
     /// Changes the pair, and returns the running nodes that may not know of that yet. The retry of
     /// a change of the role is refused if its first attempt has succeeded.
+    #[boxed_body]
     pub async fn change(
         &self,
         term: i64,
@@ -58,6 +62,7 @@ impl StandbyCalls {
     }
 
     /// Returns a page of the catalog.
+    #[boxed_body]
     pub async fn export(
         &self,
         request: wire::ExportCatalogRequest,
@@ -66,11 +71,13 @@ impl StandbyCalls {
     }
 
     /// Imports a part of a catalog, and returns a sentence for each row that is left out.
+    #[boxed_body]
     pub async fn import(&self, request: wire::ImportCatalogRequest) -> Result<Vec<String>> {
         Ok(call!(self.0, "importing the catalog", import_catalog, request).omissions)
     }
 
     /// Stores a mirror's report.
+    #[boxed_body]
     pub async fn report(&self, term: i64, report: wire::MirrorReport) -> Result<()> {
         let request = wire::ReportMirrorRequest { term, report: Some(report) };
         call!(self.0, "storing the mirror's report", report_mirror, request);
@@ -78,12 +85,14 @@ impl StandbyCalls {
     }
 
     /// Imports the start offsets of a share group, and returns for each whether it was taken.
+    #[boxed_body]
     pub async fn import_starts(&self, starts: wire::ImportOffsetsRequest) -> Result<Vec<bool>> {
         let request = wire::ImportStartOffsetsRequest { starts: Some(starts) };
         Ok(call!(self.0, "importing start offsets", import_start_offsets, request).imported)
     }
 
     /// Deletes offsets of a standby, or a whole group.
+    #[boxed_body]
     pub async fn delete_offsets(&self, request: wire::DeleteCopiedOffsetsRequest) -> Result<()> {
         call!(self.0, "deleting copied offsets", delete_copied_offsets, request);
         Ok(())

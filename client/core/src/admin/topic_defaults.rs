@@ -1,6 +1,7 @@
 //! The cluster's defaults for the settings of topics.
 
 use tonic::transport::Channel;
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 use wire::topic_defaults_service_client::TopicDefaultsServiceClient;
 
@@ -47,6 +48,7 @@ impl Admin {
     /// # Errors
     /// Without the right to describe the cluster's configs, when the node is of a release without
     /// defaults, or when no node answers in time.
+    #[boxed_body]
     pub async fn topic_defaults(&self) -> Result<Vec<TopicSetting>> {
         let request = wire::DescribeTopicDefaultsRequest {};
         let found = call!(self, "describing topic defaults", describe_topic_defaults, request);
@@ -67,6 +69,14 @@ impl Admin {
         let changes = changes.into_iter().map(to_wire).collect();
         let request =
             wire::AlterTopicDefaultsRequest { changes, validate_only: dry_run, timeout_ms: 0 };
+        self.send_topic_defaults(request).await
+    }
+
+    #[boxed]
+    async fn send_topic_defaults(
+        &self,
+        request: wire::AlterTopicDefaultsRequest,
+    ) -> Result<DefaultsChanged> {
         let done = call!(self, "changing topic defaults", alter_topic_defaults, request);
         let loss = |wire::TopicLoss { topic, causes }| TopicLoss { topic, causes };
         Ok(DefaultsChanged {

@@ -1,6 +1,7 @@
 //! What the released descriptions of topics and settings leave out: offsets, sizes, shards,
 //! defaults and help.
 
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 
 use super::Admin;
@@ -83,6 +84,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time; each topic has its own outcome.
+    #[boxed_body]
     pub async fn partition_statuses(
         &self,
         topics: &[String],
@@ -104,6 +106,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time; each topic has its own outcome.
+    #[boxed_body]
     pub async fn topic_settings(
         &self,
         topics: &[String],

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tonic::transport::Channel;
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;
 use wire::topic_service_client::TopicServiceClient;
@@ -51,6 +52,11 @@ impl Admin {
         let random = &self.client.config().random;
         // The client generates the ids, so that retries are idempotent.
         let topics: Vec<_> = topics.into_iter().map(|new| to_wire(new, random.next_id())).collect();
+        self.send_new_topics(topics).await
+    }
+
+    #[boxed]
+    async fn send_new_topics(&self, topics: Vec<wire::NewTopic>) -> Result<Vec<Result<TopicId>>> {
         self.each("creating topics", topics, |link, timeout, topics| async move {
             let request = wire::CreateTopicsRequest {
                 topics,
@@ -72,6 +78,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time.
+    #[boxed_body]
     pub async fn list_topics(&self) -> Result<Vec<TopicListing>> {
         let mut all = Vec::new();
         let mut page_token = String::new();
@@ -115,6 +122,11 @@ impl Admin {
         topics: impl IntoIterator<Item = S>,
     ) -> Result<Vec<Result<TopicDescription>>> {
         let topics: Vec<String> = topics.into_iter().map(Into::into).collect();
+        self.fetch_topics(topics).await
+    }
+
+    #[boxed]
+    async fn fetch_topics(&self, topics: Vec<String>) -> Result<Vec<Result<TopicDescription>>> {
         self.each("describing topics", topics, |link, timeout, topics| async move {
             let request = wire::DescribeTopicsRequest {
                 topics: topics.iter().map(|name| topic_ref(name)).collect(),
@@ -131,6 +143,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time.
+    #[boxed_body]
     pub async fn count_partitions(&self, topic: &str) -> Result<Option<i32>> {
         self.call("looking a topic up", |link, timeout| async move {
             let level = wire::ConsistencyLevel::Linearizable.into();
@@ -157,6 +170,7 @@ impl Admin {
         self.send_partitions(topic, total, false).await
     }
 
+    #[boxed]
     pub(super) async fn send_partitions(
         &self,
         topic: &str,
@@ -190,6 +204,14 @@ impl Admin {
     ) -> Result<Vec<Result<i64>>> {
         let items: Vec<(TopicPartition, DeleteRecordsBefore)> =
             partitions.into_iter().map(|(at, before)| (at.into(), before)).collect();
+        self.send_record_deletions(items).await
+    }
+
+    #[boxed]
+    async fn send_record_deletions(
+        &self,
+        items: Vec<(TopicPartition, DeleteRecordsBefore)>,
+    ) -> Result<Vec<Result<i64>>> {
         self.each("deleting records", items, |link, timeout, items| async move {
             let partitions = items.iter().map(|(at, before)| records_before(at, *before)).collect();
             let request = wire::DeleteRecordsRequest { partitions, timeout_ms: millis(timeout) };

@@ -1,6 +1,7 @@
 //! Administration of transactions, whichever protocol their producers speak.
 
 use tonic::transport::Channel;
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 use wire::transaction_service_client::TransactionServiceClient;
 
@@ -151,6 +152,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time.
+    #[boxed_body]
     pub async fn list_transactions(&self, all: bool) -> Result<TransactionListings> {
         let listed = self.call("listing transactions", |link, timeout| async move {
             let request = wire::ListTransactionsRequest { all, ..Default::default() };
@@ -166,6 +168,7 @@ impl Admin {
     ///
     /// # Errors
     /// `UNKNOWN_PRODUCER` if nobody has the id; or when no node answers in time.
+    #[boxed_body]
     pub async fn describe_transaction(&self, id: &str) -> Result<TransactionDescription> {
         let described = self.call("describing a transaction", |link, timeout| async move {
             let request = wire::DescribeTransactionRequest { transactional_id: id.to_owned() };
@@ -179,6 +182,7 @@ impl Admin {
     ///
     /// # Errors
     /// `CONDITION_FAILED` if that transaction is not open; or when no node answers in time.
+    #[boxed_body]
     pub async fn abort_transaction(&self, id: &str, number: i64) -> Result<TransactionDescription> {
         let aborted = self.call("aborting a transaction", |link, timeout| async move {
             let request = wire::AbortTransactionRequest {
@@ -195,6 +199,7 @@ impl Admin {
     ///
     /// # Errors
     /// When a partition does not exist, or no node answers in time.
+    #[boxed_body]
     pub async fn blocking_transactions(
         &self,
         group: &str,

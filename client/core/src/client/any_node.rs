@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use waymark_macros::boxed;
 use waymark_proto::failure::REMOVED_NODE;
@@ -38,8 +40,10 @@ pub(super) fn is_from_removed(error: &Error) -> bool {
     error.server_error().is_some_and(|refusal| refusal.subject == REMOVED_NODE)
 }
 
-/// The retries of one call that any node can serve. Nothing here depends on the type of the call,
-/// so it is compiled once.
+/// Makes one attempt of a call, and stores the response itself.
+type Attempt<'a> = dyn Fn(NodeLink, Duration) -> BoxFuture<'a, Result<()>> + Sync + 'a;
+
+/// The retries of one call that any node can serve.
 struct Attempts<'a> {
     client: &'a ClientShared,
     retry: Retry,
@@ -72,7 +76,6 @@ impl<'a> Attempts<'a> {
     }
 
     /// Chooses the node of the next attempt and waits until that is due, or ends the call.
-    #[boxed]
     async fn back_off(&mut self, failed: NodeLink, error: Error) -> Result<()> {
         let client = self.client;
         let error = self.silent.note(error, &failed.address, &client.addresses());
@@ -96,20 +99,36 @@ impl<'a> Attempts<'a> {
 }
 
 impl ClientShared {
-    pub(super) async fn any_node<T, F>(
+    /// Hides the types of the attempt and of its response, so that the retry loop is compiled once.
+    pub(super) async fn any_node<T: Send, F>(
         &self,
         operation: Operation,
-        attempt: impl Fn(NodeLink, Duration) -> F,
+        attempt: impl Fn(NodeLink, Duration) -> F + Sync,
     ) -> Result<T>
     where
-        F: Future<Output = Result<T>>,
+        F: Future<Output = Result<T>> + Send,
     {
+        let response = &Mutex::new(None);
+        let boxed_attempt = |link, timeout| -> BoxFuture<'_, Result<()>> {
+            let attempt = attempt(link, timeout);
+            Box::pin(async move {
+                let value = attempt.await?;
+                *response.lock() = Some(value);
+                Ok(())
+            })
+        };
+        self.retry(operation, &boxed_attempt).await?;
+        Ok(response.lock().take().expect("a successful attempt has stored its response"))
+    }
+
+    #[boxed]
+    async fn retry(&self, operation: Operation, attempt: &Attempt<'_>) -> Result<()> {
         let mut attempts = Attempts::new(self, operation);
         loop {
             let link = self.preferred_node()?;
             let timeout = attempts.timeout();
             let error = match tokio::time::timeout(timeout, attempt(link.clone(), timeout)).await {
-                Ok(Ok(value)) => return Ok(value),
+                Ok(Ok(())) => return Ok(()),
                 Ok(Err(error)) => error,
                 Err(_) => attempts.unanswered(&link),
             };

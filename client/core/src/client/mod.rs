@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
-use waymark_macros::boxed;
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::failure::REMOVED_NODE;
 use waymark_proto::tls::TlsError;
 
@@ -65,6 +65,7 @@ impl Client {
     /// Fails if the configuration is invalid, or no address responds within
     /// `default.api.timeout.ms`. A wrong certificate or password fails at once, and so do addresses
     /// that lead to different clusters.
+    #[boxed_body]
     pub async fn connect(config: ClientConfig) -> Result<Self> {
         config.validate()?;
         config.dial.prepare().await.map_err(|error| {
@@ -185,14 +186,14 @@ impl Client {
     }
 
     /// Calls any node, and retries on other nodes until the operation's deadline.
-    pub(crate) async fn call<T, F>(
+    pub(crate) async fn call<T: Send, F>(
         &self,
         what: &'static str,
         repeat: Repeat,
-        attempt: impl Fn(NodeLink, Duration) -> F,
+        attempt: impl Fn(NodeLink, Duration) -> F + Sync,
     ) -> Result<T>
     where
-        F: Future<Output = Result<T>>,
+        F: Future<Output = Result<T>> + Send,
     {
         let (allowed, patience) =
             (self.shared.config.api_timeout, self.shared.config.request_timeout);
@@ -202,27 +203,27 @@ impl Client {
 
     /// Like [`Self::call`], but with its own deadline, for calls that a healthy node answers
     /// immediately.
-    pub(crate) async fn quick_call<T, F>(
+    pub(crate) async fn quick_call<T: Send, F>(
         &self,
         what: &'static str,
         allowed: Duration,
-        attempt: impl Fn(NodeLink, Duration) -> F,
+        attempt: impl Fn(NodeLink, Duration) -> F + Sync,
     ) -> Result<T>
     where
-        F: Future<Output = Result<T>>,
+        F: Future<Output = Result<T>> + Send,
     {
         self.shared.any_node(Operation::quick(what, allowed), attempt).await
     }
 
     /// Like [`Self::call`], for a call at which a healthy node may work for this long.
-    pub(crate) async fn slow_call<T, F>(
+    pub(crate) async fn slow_call<T: Send, F>(
         &self,
         what: &'static str,
         allowed: Duration,
-        attempt: impl Fn(NodeLink, Duration) -> F,
+        attempt: impl Fn(NodeLink, Duration) -> F + Sync,
     ) -> Result<T>
     where
-        F: Future<Output = Result<T>>,
+        F: Future<Output = Result<T>> + Send,
     {
         let operation = Operation { what, allowed, repeat: Repeat::Harmless, patience: allowed };
         self.shared.any_node(operation, attempt).await
@@ -233,6 +234,11 @@ impl Client {
         if let Some(topic) = self.shared.metadata.topic(name) {
             return Ok(topic);
         }
+        self.look_up_topic(name, allowed).await
+    }
+
+    #[boxed]
+    async fn look_up_topic(&self, name: &Arc<str>, allowed: Duration) -> Result<TopicView> {
         self.shared.metadata.add_topic(name);
         let operation = Operation::quick("looking up a topic", allowed);
         let shared = &self.shared;

@@ -151,6 +151,7 @@ async fn has_offsets(client: &Client, group: &str) -> Result<bool> {
 }
 
 /// Looks up each partition's first record, in offset order, at or after a time, if there is one.
+#[boxed]
 pub(super) async fn at_times(
     client: &Client,
     times: &BTreeMap<TopicPartition, i64>,

@@ -40,6 +40,7 @@ use completion::Callback;
 use driver::Driver;
 use identity::ProducerIdentity;
 use shared::ProducerShared;
+use waymark_macros::boxed;
 
 /// Sends records. Cheap to clone; clones share buffer, batches and order.
 ///
@@ -91,6 +92,7 @@ impl Client {
 }
 
 impl Producer {
+    #[boxed]
     async fn start(client: Client, config: ProducerConfig) -> Result<Self> {
         config.validate(client.config().request_timeout)?;
         let identity = if config.idempotence {

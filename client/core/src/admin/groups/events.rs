@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 
 use super::model::span;
@@ -138,6 +139,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the group does not exist or no node answers in time.
+    #[boxed_body]
     pub async fn group_events(
         &self,
         group: &str,

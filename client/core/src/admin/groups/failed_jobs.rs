@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use waymark_macros::boxed_body;
 use waymark_proto::ids::TopicId;
 
 use super::dead_letters::DeadLetter;
@@ -69,6 +70,7 @@ impl Admin {
     /// # Errors
     /// When there is no such share group, it has no topic for dead letters, a right is missing, or
     /// no node answers in time.
+    #[boxed_body]
     pub async fn failed_jobs(
         &self,
         group: &str,

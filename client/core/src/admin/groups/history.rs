@@ -1,5 +1,6 @@
 //! Reads a group's ledger: every commit, reset and expiry that moved an offset.
 
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 
 use super::events::Actor;
@@ -102,6 +103,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the group does not exist or no node answers in time.
+    #[boxed_body]
     pub async fn group_offset_history(
         &self,
         group: &str,

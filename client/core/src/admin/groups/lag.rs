@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 
 use super::model::span;
@@ -126,6 +127,11 @@ impl Admin {
         groups: impl IntoIterator<Item = S>,
     ) -> Result<Vec<Result<GroupLag>>> {
         let groups: Vec<String> = groups.into_iter().map(Into::into).collect();
+        self.fetch_lag(groups).await
+    }
+
+    #[boxed]
+    async fn fetch_lag(&self, groups: Vec<String>) -> Result<Vec<Result<GroupLag>>> {
         if groups.is_empty() {
             // A node would take an empty list to mean all groups.
             return Ok(Vec::new());
@@ -154,6 +160,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time; each group has its own outcome.
+    #[boxed_body]
     pub async fn all_group_lag(&self) -> Result<Vec<(String, Result<GroupLag>)>> {
         let mut all = Vec::new();
         let mut token = String::new();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 
 use super::model::description;
@@ -43,6 +44,7 @@ impl Admin {
     /// # Errors
     /// When the pattern is invalid or no node answers in time. Individual unresponsive nodes are
     /// not an error: the result lists them.
+    #[boxed_body]
     pub async fn list_groups(&self, filter: &GroupFilter) -> Result<GroupListings> {
         Ok(self.list_groups_with_types(filter).await?.0)
     }
@@ -51,6 +53,7 @@ impl Admin {
     ///
     /// # Errors
     /// As [`Self::list_groups`].
+    #[boxed_body]
     pub async fn list_groups_with_types(
         &self,
         filter: &GroupFilter,
@@ -97,6 +100,11 @@ impl Admin {
         groups: impl IntoIterator<Item = S>,
     ) -> Result<Vec<Result<GroupDescription>>> {
         let groups: Vec<String> = groups.into_iter().map(Into::into).collect();
+        self.fetch_groups(groups).await
+    }
+
+    #[boxed]
+    async fn fetch_groups(&self, groups: Vec<String>) -> Result<Vec<Result<GroupDescription>>> {
         self.each("describing groups", groups, |link, timeout, group_ids| async move {
             let call = link.call(wire::DescribeGroupsRequest { group_ids }, timeout);
             let answer = link.answer(service(&link).describe_groups(call).await)?;
@@ -116,6 +124,15 @@ impl Admin {
         dry_run: bool,
     ) -> Result<Vec<Result<()>>> {
         let groups: Vec<String> = groups.into_iter().map(Into::into).collect();
+        self.send_group_deletions(groups, dry_run).await
+    }
+
+    #[boxed]
+    async fn send_group_deletions(
+        &self,
+        groups: Vec<String>,
+        dry_run: bool,
+    ) -> Result<Vec<Result<()>>> {
         self.each("deleting groups", groups, |link, timeout, group_ids| async move {
             let request = wire::DeleteGroupsRequest { group_ids, validate_only: dry_run };
             let call = link.call(request, timeout);
@@ -130,6 +147,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the group does not exist or no node answers in time; each member has its own outcome.
+    #[boxed_body]
     pub async fn remove_group_members(
         &self,
         group: &str,

@@ -5,6 +5,7 @@
 //! since. So a delayed request that arrives after its retry has succeeded cannot undo later
 //! progress. This holds only within one lifetime of a group: deleting it loses its generation.
 
+use waymark_macros::boxed_body;
 use waymark_proto::failure::FailureCode;
 use waymark_proto::v1 as wire;
 
@@ -157,6 +158,7 @@ impl Admin {
     /// When the group does not exist, a target is invalid, or no node answers in time; each
     /// partition has its own outcome. [`crate::ErrorClass::Ambiguous`] if an attempt whose response
     /// was lost may have taken effect.
+    #[boxed_body]
     pub async fn reset_group_offsets(
         &self,
         group: &str,
@@ -170,6 +172,7 @@ impl Admin {
     ///
     /// # Errors
     /// Also [`crate::ErrorCode::ConditionFailed`], if somebody has.
+    #[boxed_body]
     pub async fn reset_group_offsets_since(
         &self,
         group: &str,
@@ -211,6 +214,7 @@ impl Admin {
     /// # Errors
     /// When the group does not exist or no node answers in time; each partition has its own
     /// outcome.
+    #[boxed_body]
     pub async fn restore_group_offsets(
         &self,
         group: &str,
@@ -224,6 +228,7 @@ impl Admin {
     ///
     /// # Errors
     /// Also [`crate::ErrorCode::ConditionFailed`], if somebody has.
+    #[boxed_body]
     pub async fn restore_group_offsets_since(
         &self,
         group: &str,
@@ -266,6 +271,7 @@ impl Admin {
     /// # Errors
     /// As [`Self::restore_group_offsets`].
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn undo_group_offsets(
         &self,
         group: &str,

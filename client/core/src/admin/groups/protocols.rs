@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 pub use waymark_proto::v1::ClientProtocol;
 
@@ -67,6 +68,7 @@ impl Admin {
     ///
     /// # Errors
     /// When no node answers in time; each group has its own outcome.
+    #[boxed_body]
     pub async fn group_protocols(&self, groups: &[String]) -> Result<Vec<Result<GroupProtocols>>> {
         self.each("describing groups", groups.to_vec(), |link, timeout, group_ids| async move {
             let call = link.call(wire::DescribeGroupsRequest { group_ids }, timeout);

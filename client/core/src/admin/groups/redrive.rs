@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
+use waymark_macros::boxed_body;
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;
 use wire::RedriveVerdict;
@@ -32,6 +33,7 @@ impl Admin {
     /// When there is no such share group, it has no topic for dead letters, a right is missing, or
     /// no node answers in time. Another call goes on from there, and may reopen records twice.
     /// [`ErrorCode::ConditionFailed`] if the one letter that was asked for is done or missing.
+    #[boxed_body]
     pub async fn redrive(&self, group: &str, options: RedriveOptions) -> Result<RedriveReport> {
         self.redrive_in_steps(group, options).await.map_err(|failure| failure.error)
     }
@@ -41,6 +43,7 @@ impl Admin {
     /// # Errors
     /// As there, with the number of records that the group gets again.
     #[doc(hidden)]
+    #[boxed_body]
     pub async fn redrive_in_steps(
         &self,
         group: &str,

@@ -1,5 +1,6 @@
 //! What the coordinator refuses the clients of a group.
 
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 
 use super::{service, some};
@@ -49,6 +50,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the group does not exist or no node answers in time.
+    #[boxed_body]
     pub async fn group_refusals(&self, group: &str) -> Result<Vec<GroupRefusal>> {
         let groups = vec![group.to_owned()];
         let each = self.each("describing groups", groups, |link, timeout, group_ids| async move {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::sync::Semaphore;
+use waymark_macros::boxed_body;
 use waymark_proto::v1 as wire;
 
 use super::shares::ShareGroupLag;
@@ -47,6 +48,7 @@ impl Admin {
     /// # Errors
     /// [`ErrorCode::ConditionFailed`] if the job is finished or too far ahead. Also when the
     /// feature `share-outcomes` is not active, a right is missing, or no node answers in time.
+    #[boxed_body]
     pub async fn give_up(
         &self,
         group: &str,
@@ -73,6 +75,7 @@ impl Admin {
     /// # Errors
     /// When the group has no start offset there, the leader runs 0.4.0, a right is missing, or no
     /// node answers in time.
+    #[boxed_body]
     pub async fn delivery_status(
         &self,
         group: &str,
@@ -103,6 +106,7 @@ impl Admin {
 
     /// Asks the leaders of all partitions in which the group has begun and is not known to be done.
     /// Takes five seconds at most.
+    #[boxed_body]
     pub async fn delivery_statuses(&self, share: &ShareGroupLag) -> DeliveryStatuses {
         let turns = &Semaphore::new(CALLS_AT_ONCE);
         let mut calls = Vec::new();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
 
 use super::lag::{self, GroupLag, PartitionLag};
@@ -126,6 +127,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the group does not exist or is a consumer group, or no node answers in time.
+    #[boxed_body]
     pub async fn share_group_lag(&self, group: &str) -> Result<ShareGroupLag> {
         let answer = self
             .call("reading the lag of a share group", |link, timeout| async move {
@@ -152,6 +154,7 @@ impl Admin {
     ///
     /// # Errors
     /// When the right is missing or no node answers in time.
+    #[boxed_body]
     pub async fn group_settings(&self, group: &str) -> Result<GroupSettings> {
         let answer = self.call("describing a group's settings", |link, timeout| async move {
             let request = wire::DescribeGroupConfigsRequest { group_id: group.to_owned() };
@@ -177,6 +180,14 @@ impl Admin {
             changes: changes.into_iter().map(configs::to_wire).collect(),
             validate_only: dry_run,
         };
+        self.send_group_settings(request).await
+    }
+
+    #[boxed]
+    async fn send_group_settings(
+        &self,
+        request: &wire::AlterGroupConfigsRequest,
+    ) -> Result<GroupSettings> {
         let answer = self.call("changing a group's settings", |link, timeout| async move {
             let call = link.call(request.clone(), timeout);
             link.answer(share_service(&link).alter_group_configs(call).await)

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use waymark_macros::boxed;
 use waymark_proto::v1 as wire;
 use wire::MembershipStep;
 
@@ -48,6 +49,7 @@ impl ShareMembership {
         membership
     }
 
+    #[boxed]
     pub(super) async fn subscribe(&self, subscription: Subscription) -> Result<()> {
         let mut status = self.status.lock().await;
         if self.core.lock().is_closing {
@@ -64,6 +66,7 @@ impl ShareMembership {
         joined
     }
 
+    #[boxed]
     pub(super) async fn leave(&self, allowed: Duration) -> Result<()> {
         self.leaving.cancel();
         let mut status = self.status.lock().await;

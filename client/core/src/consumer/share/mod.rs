@@ -112,7 +112,7 @@ impl ShareConsumer {
     pub async fn subscribe(&self, subscription: impl Into<Subscription>) -> Result<()> {
         let subscription = subscription.into();
         subscription.check()?;
-        Box::pin(self.membership.subscribe(subscription)).await
+        self.membership.subscribe(subscription).await
     }
 
     /// Returns the id under which the group knows this member.
@@ -192,10 +192,8 @@ impl ShareConsumer {
         let at_rest = core.until(|state| state.is_at_rest().then_some(()));
         let _or_they_expire = timeout(UNLOCK_WAIT.min(allowed * 3 / 4), at_rest).await;
         let settled = core.until(|state| state.locks.is_empty().then_some(()));
-        let (_, left) = tokio::join!(
-            timeout_at(end, settled),
-            timeout_at(end, Box::pin(self.membership.leave(allowed)))
-        );
+        let (_, left) =
+            tokio::join!(timeout_at(end, settled), timeout_at(end, self.membership.leave(allowed)));
         let what = "closing the share consumer";
         let late = Error::Timeout { what, after: deadline, last: None, ambiguous: true };
         core.end(&late);
