@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use waymark_client_core::{Client, ClientConfig, ConsumerConfig, ProducerConfig};
+use waymark_macros::boxed;
 use waymark_proto::transport::Dial;
 
 use super::exit::Failure;
@@ -63,6 +64,7 @@ pub enum OutputFormat {
 
 impl GlobalOptions {
     /// Connects without producer or consumer settings.
+    #[boxed]
     pub(super) async fn connect(&self) -> Result<Client, Failure> {
         let settings = ClientSettings::of(self.pairs(&[]))?;
         let config = ClientConfig::from_map(settings.pairs.clone()).map_err(|e| unusable(&e))?;
@@ -98,7 +100,7 @@ impl GlobalOptions {
         mut config: ClientConfig,
         settings: &ClientSettings,
     ) -> Result<Client, Failure> {
-        Box::pin(settings.add_login(&mut config)).await?;
+        settings.add_login(&mut config).await?;
         let Some(dial) = &self.dial else {
             return super::kafka_port::connect(config, &settings.pairs).await;
         };

@@ -9,6 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 use waymark_client_core::internal::dial_for_any_protocol;
 use waymark_client_core::{Client, ClientConfig};
+use waymark_macros::boxed;
 use waymark_proto::transport::Dial;
 
 use super::exit::{Exit, Failure};
@@ -46,6 +47,7 @@ pub(super) async fn connect(
 }
 
 /// Returns what to tell a command that connects only later, if it was given Kafka's port.
+#[boxed]
 pub(super) async fn warning(settings: &[(String, String)]) -> Option<String> {
     let addresses = ClientConfig::from_map(settings.iter().cloned()).ok()?.bootstrap;
     kafka_addresses(&addresses, settings).await.first().map(|address| hint(address))

@@ -70,6 +70,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Subcommand;
+use futures::future::LocalBoxFuture;
+use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 
 pub use call::{AccessCall, Call, LoginCall, TransactionCall};
@@ -188,8 +190,15 @@ fn run_to_end(
         }
     };
     let mut out = Output::standard(global.output);
-    let outcome = runtime
-        .block_on(until_interrupted(patient, async |interrupt| work(&mut out, interrupt).await));
+    let interrupt = CancellationToken::new();
+    // Boxed, so that the handling of signals is compiled once for all commands.
+    let work = Box::pin(async { work(&mut out, interrupt.clone()).await });
+    let outcome = until_interrupted(&runtime, patient, &interrupt, work);
+    finish(runtime, out, outcome)
+}
+
+/// Ends the runtime, prints a failure, and returns the exit code.
+fn finish(runtime: Runtime, mut out: Output, outcome: Result<Exit, Failure>) -> ExitCode {
     // Flush any output buffered before a failure or an interrupt.
     let flushed = out.flush();
     let outcome = outcome.and_then(|exit| flushed.map(|()| exit));
@@ -209,31 +218,32 @@ fn run_to_end(
 
 /// Runs a command. The first signal starts a graceful shutdown, or ends a command that has none; a
 /// later signal ends any command.
-async fn until_interrupted(
+fn until_interrupted(
+    runtime: &Runtime,
     patient: bool,
-    work: impl AsyncFnOnce(CancellationToken) -> Result<Exit, Failure>,
+    interrupt: &CancellationToken,
+    mut work: LocalBoxFuture<'_, Result<Exit, Failure>>,
 ) -> Result<Exit, Failure> {
-    let signals = Signals::listen();
-    let mut signals =
-        signals.map_err(|e| Failure::unusable(format!("cannot listen for signals: {e}")))?;
-    let interrupt = CancellationToken::new();
-    let work = work(interrupt.clone());
-    tokio::pin!(work);
-    let asked = tokio::select! {
-        outcome = &mut work => return outcome,
-        asked = signals.first() => asked,
-    };
-    if !patient {
-        return Err(Failure::ended_by(asked));
-    }
-    interrupt.cancel();
-    tokio::select! {
-        outcome = &mut work => outcome.map_err(|failure| failure.because_of(asked)),
-        _ = signals.another() => Err(Failure::ended_by(asked)),
-        () = tokio::time::sleep(ORDERLY_END) => {
-            Err(Failure::new(asked, format!("not finished within {ORDERLY_END:?}")))
+    runtime.block_on(async move {
+        let signals = Signals::listen();
+        let mut signals =
+            signals.map_err(|e| Failure::unusable(format!("cannot listen for signals: {e}")))?;
+        let asked = tokio::select! {
+            outcome = &mut work => return outcome,
+            asked = signals.first() => asked,
+        };
+        if !patient {
+            return Err(Failure::ended_by(asked));
         }
-    }
+        interrupt.cancel();
+        tokio::select! {
+            outcome = &mut work => outcome.map_err(|failure| failure.because_of(asked)),
+            _ = signals.another() => Err(Failure::ended_by(asked)),
+            () = tokio::time::sleep(ORDERLY_END) => {
+                Err(Failure::new(asked, format!("not finished within {ORDERLY_END:?}")))
+            }
+        }
+    })
 }
 
 /// Runs a command within a runtime, writing to `out`. Cancel `interrupt` to make `produce` and

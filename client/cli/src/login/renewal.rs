@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 use waymark_client_core::ClientConfig;
+use waymark_macros::boxed;
 use waymark_proto::environment::{Clock as _, SystemClock};
 
 use super::file::{LoginFile, logged_out};
@@ -38,6 +39,7 @@ impl ClientSettings {
     }
 
     /// Lets clients of this configuration send the login's token, if the settings name a login.
+    #[boxed]
     pub(crate) async fn add_login(&self, config: &mut ClientConfig) -> Result<(), Failure> {
         let Some(file) = &self.login else { return Ok(()) };
         let (tokens, headers) = (fresh_tokens(file).await?, Arc::new(LoginHeaders::default()));

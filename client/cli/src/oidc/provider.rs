@@ -8,6 +8,7 @@ use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
+use waymark_macros::boxed_body;
 use waymark_proto::environment::{Clock as _, SystemClock};
 
 use super::error::{OidcError, quoted};
@@ -63,6 +64,7 @@ impl OidcProvider {
     ///
     /// # Errors
     /// If it is unavailable, or describes another issuer.
+    #[boxed_body]
     pub async fn discover(settings: &OidcSettings) -> Result<Self, OidcError> {
         settings.check()?;
         let issuer = &settings.issuer;
@@ -163,6 +165,7 @@ impl OidcProvider {
     ///
     /// # Errors
     /// If the provider refuses, or gives a token that no node could take.
+    #[boxed_body]
     pub async fn redeem(
         &self,
         grant: &[(&str, &str)],
@@ -181,6 +184,7 @@ impl OidcProvider {
     ///
     /// # Errors
     /// As [`Self::redeem`], and without a refresh token.
+    #[boxed_body]
     pub async fn renew(&self, old: &OidcTokens) -> Result<OidcTokens, OidcError> {
         let why = "the token has expired, and the provider gave no refresh token: allow that \
                    grant and the scope offline_access for the client";
@@ -201,6 +205,7 @@ impl OidcProvider {
     ///
     /// # Errors
     /// If the provider cannot do that, or is unavailable.
+    #[boxed_body]
     pub async fn revoke(&self, tokens: &OidcTokens) -> Result<(), OidcError> {
         let Some(token) = tokens.refresh_token.as_deref() else { return Ok(()) };
         let form = fields(&[("token", token), ("token_type_hint", "refresh_token")]);

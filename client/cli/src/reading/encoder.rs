@@ -3,6 +3,7 @@
 
 use waymark_client_core::internal::RecordFields;
 use waymark_client_core::{Admin, Error, ProducerRecord};
+use waymark_macros::boxed;
 use waymark_proto::schemas::{KEY_SCHEMA_HEADER, SchemaKey, SchemaType, VALUE_SCHEMA_HEADER};
 use waymark_schemas::{Branches, EncodedValue, Schema, rule_for_writing};
 
@@ -60,6 +61,7 @@ struct PartEncoder {
 }
 
 impl PartEncoder {
+    #[boxed]
     async fn new(admin: &Admin, choice: SchemaChoice) -> Result<Self, EncoderError> {
         let SchemaChoice { subject, version, message } = choice;
         let described = admin.describe_subject(&subject).await?;

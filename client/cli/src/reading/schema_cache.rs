@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use waymark_client_core::{Admin, Error, ErrorClass, RegisteredSchema};
+use waymark_macros::boxed;
 use waymark_proto::schemas::{RegistryError, SchemaKey};
 use waymark_schemas::{Referenced, Schema};
 
@@ -120,6 +121,7 @@ impl SchemaCache {
     }
 }
 
+#[boxed]
 async fn load(admin: &Admin, key: SchemaKey) -> Lookup {
     let unusable = |why: String| NoSchema::Unusable(why.into());
     let mut registered = admin.schema(key).await.map_err(|error| match error.class() {
