@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use waymark_client_core::{AUDIT_TOPIC, Acl, AclOperation, AclResource};
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_proto::suggested_command::SuggestedCommand;
 
@@ -235,6 +236,7 @@ impl Mirror {
     ///
     /// # Errors
     /// Without the right to describe either cluster.
+    #[boxed]
     pub async fn plan_acls(&self, spared: &[String]) -> Result<AclPlan> {
         let Some(theirs) = patiently(self.options.patience, || self.source.acls()).await? else {
             let notes = vec!["the source enforces no ACLs, so none are compared".to_owned()];
@@ -264,6 +266,7 @@ impl Mirror {
     ///
     /// # Errors
     /// Without the right to alter the destination.
+    #[boxed]
     pub async fn apply_acls(&self, plan: &AclPlan, prunes: bool) -> Result<()> {
         let revoked = if prunes { &plan.revoked[..] } else { &[] };
         let mut removed = 0;

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use waymark_client_core::{GroupFilter, GroupType, OffsetSpec, TopicPartition};
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_proto::ids::TopicId;
 use waymark_proto::mirror::{ORIGIN_KEY, READ_ONLY_KEY, deletion_advice, origin};
@@ -29,6 +30,7 @@ impl Mirror {
     /// # Errors
     /// If the topic takes records, is not the origin of the source's, or has records that the
     /// source lacks.
+    #[boxed]
     pub async fn adopt(&self, name: &str) -> Result<Vec<String>> {
         let marked = AtomicBool::new(false);
         let adopted = patiently(self.options.patience, || self.try_adoption(name, &marked)).await;

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use waymark_client_core::{Admin, Client, MirrorCalls, StandbyCalls};
+use waymark_macros::boxed;
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;
 
@@ -92,6 +93,7 @@ impl Mirror {
     /// # Errors
     /// If a setting is invalid, the source does not answer or refuses the credential, or both
     /// clusters are the same.
+    #[boxed]
     pub async fn connect(
         source: SourceOptions,
         client: Client,
@@ -137,6 +139,7 @@ impl Mirror {
     ///
     /// # Errors
     /// If it is, or the destination does not answer.
+    #[boxed]
     pub async fn check_two_clusters(&self) -> Result<()> {
         let own = self.admin.server_info().await?.cluster_id;
         if own.is_some_and(|own| own.to_string() == self.source_cluster) {

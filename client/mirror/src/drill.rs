@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kafka_protocol::error::ResponseError;
 use waymark_client_core::{AUDIT_TOPIC, Admin, MirrorGroupState, MirrorState, MirrorTopic};
+use waymark_macros::boxed;
 use waymark_proto::v1 as wire;
 
 use crate::context::{Mirror, name_of, partition_of};
@@ -105,6 +106,7 @@ impl Drill {
     ///
     /// # Errors
     /// If the destination does not answer.
+    #[boxed]
     pub async fn of_last_report(admin: &Admin, options: &MirrorOptions) -> Result<Self> {
         let (mut status, described) =
             (admin.mirror_status().await?, admin.standby_calls().describe().await?);
@@ -192,6 +194,7 @@ impl Mirror {
     ///
     /// # Errors
     /// If a side does not answer. The figures are then as they were.
+    #[boxed]
     pub async fn ask_source(&self, drill: &mut Drill) -> Result<()> {
         let topics = self.filled_topics().await?;
         let survey = Box::pin(self.survey_groups(&topics)).await;

@@ -3,6 +3,7 @@
 
 use futures::{StreamExt as _, stream};
 use waymark_client_core::ErrorCode;
+use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_proto::mirror::MirrorProblemKind;
 use waymark_proto::v1 as wire;
@@ -42,6 +43,7 @@ impl Mirror {
     ///
     /// # Errors
     /// If the destination does not answer.
+    #[boxed]
     pub async fn has_copied_offsets(&self, groups: &[&String]) -> Result<bool> {
         let compared = self.compare_groups(&self.filled_topics().await?).await;
         let is_copied =

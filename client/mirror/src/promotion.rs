@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep};
 use waymark_client_core::{Admin, MirrorTopic, TopicPartition};
+use waymark_macros::boxed;
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 
@@ -36,6 +37,7 @@ pub struct Promotion {
 ///
 /// # Errors
 /// If the cluster does not answer.
+#[boxed]
 pub async fn mirror_topics(
     admin: &Admin,
     selection: &Selection,
@@ -68,6 +70,7 @@ pub(crate) async fn described(admin: &Admin, names: &[String]) -> Result<Vec<wir
 ///
 /// # Errors
 /// If a topic is no mirror, or the cluster does not answer. The call may be repeated.
+#[boxed]
 pub async fn force_promotion(admin: &Admin, names: &[String]) -> Result<Vec<MirrorTopic>> {
     let topics = described(admin, names).await?;
     promote_all(admin, &topics).await?;
@@ -83,6 +86,7 @@ impl Mirror {
     ///
     /// # Errors
     /// If a selected topic is not being copied: a move would leave it behind.
+    #[boxed]
     pub async fn promotable_topics(&self) -> Result<Vec<String>> {
         if let Some((topic, why)) = self.uncopied_topics().await?.first() {
             return Err(MirrorError::Refused(format!(
@@ -97,11 +101,12 @@ impl Mirror {
     ///
     /// # Errors
     /// If a topic has a problem, or is still in use at the source after `within`.
+    #[boxed(?Send)]
     pub async fn promote(
         &self,
         names: &[String],
         within: Duration,
-        mut waiting: impl FnMut(&str),
+        waiting: &mut dyn FnMut(&str),
     ) -> Result<Promotion> {
         let (deadline, quiet) = (Instant::now() + within, self.options.intervals.quiet);
         let mut rest: Option<(Instant, Vec<(TopicPartition, i64)>)> = None;

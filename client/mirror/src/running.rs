@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
+use waymark_macros::boxed;
 
 use crate::acls::AclPlan;
 use crate::context::Mirror;
@@ -37,6 +38,7 @@ pub struct DryRun {
 
 impl Mirror {
     /// Mirrors for as long as it is polled. Every failure is logged, and tried again.
+    #[boxed]
     pub async fn run(self: Arc<Self>) {
         let (name, source) = (&self.options.name, &self.source_cluster);
         tracing::info!(name, source, "the mirror has started");
@@ -135,6 +137,7 @@ impl Mirror {
     ///
     /// # Errors
     /// If either cluster does not list its topics.
+    #[boxed]
     pub async fn dry_run(&self) -> Result<DryRun> {
         let mut topics = self.checked_plan().await?;
         let mut unknown = Vec::new();

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use waymark_client_core::{Admin, ErrorCode, TopicPartition};
+use waymark_macros::boxed;
 use waymark_proto::mirror::MirrorProblemKind::{Corrupt, OldFormat, TooLarge};
 use waymark_proto::v1 as wire;
 
@@ -16,6 +17,7 @@ use crate::promotion::described;
 ///
 /// # Errors
 /// Unless the copy has stopped at a batch, and the offset lies between it and the source's end.
+#[boxed]
 pub async fn skip(
     admin: &Admin,
     at: &TopicPartition,

@@ -8,6 +8,7 @@ use futures::{StreamExt as _, stream};
 use kafka_protocol::error::ResponseError;
 use tokio::time::sleep;
 use waymark_client_core::{ErrorCode, TopicPartition};
+use waymark_macros::boxed;
 use waymark_proto::v1 as wire;
 
 use crate::context::{Mirror, id_of, name_of, partition_of, patiently, source_id_of};
@@ -94,6 +95,7 @@ impl Mirror {
     ///
     /// # Errors
     /// If a topic is no mirror of this source, or a side cannot be read.
+    #[boxed]
     pub async fn verify(&self, names: &[String]) -> Result<Vec<VerifiedTopic>> {
         let mut topics = described(&self.admin, names).await?;
         let mut verified = BTreeMap::new();
@@ -138,6 +140,7 @@ impl Mirror {
     ///
     /// # Errors
     /// If the destination does not answer.
+    #[boxed]
     pub async fn unverified_groups(&self) -> Result<Vec<String>> {
         let topics = self.filled_topics().await?;
         let mut sentences = Box::pin(self.uncopied_groups(&topics)).await;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
+use waymark_macros::boxed;
 use waymark_proto::mirror::MirrorProblemKind::{Diverged, Recreated};
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;
@@ -76,6 +77,7 @@ impl ClusterPair {
     ///
     /// # Errors
     /// If the pair has no standby, or that does not answer.
+    #[boxed]
     pub async fn check(&self) -> Result<Drill> {
         let (standby, main) = self.see_standby().await.map_err(|seen| no_standby(&seen))?;
         let mut drill = self.drill(&standby, &main, self.options.patience).await?;
@@ -129,6 +131,7 @@ impl ClusterPair {
     ///
     /// # Errors
     /// If the standby does not answer. Unless it is forced, also before the term's first cut.
+    #[boxed]
     pub async fn fail_over(&self, to: Option<&str>, is_forced: bool) -> Result<FailedOver> {
         let wanted = to.map(|name| self.index_of(name).map(|_| name)).transpose()?;
         let is_wanted =

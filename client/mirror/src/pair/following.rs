@@ -4,6 +4,7 @@ use std::future::pending;
 
 use tokio::sync::watch;
 use tokio::time::sleep;
+use waymark_macros::boxed;
 use waymark_proto::v1::{PairRole, PairStep};
 
 use super::members::roles_text;
@@ -33,6 +34,7 @@ fn direction(seen: &Sightings<'_>, before: Option<CopyDirection>) -> Option<Copy
 
 impl ClusterPair {
     /// Keeps the standby up to date for as long as it is polled, whichever cluster that is.
+    #[boxed]
     pub async fn run(&self) {
         let (directions, mut watched) = watch::channel(None);
         let copying = async {

@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use waymark_client_core::Client;
+use waymark_macros::boxed;
 use waymark_proto::v1::PairRole;
 
 pub use self::failover::FailedOver;
@@ -143,6 +144,7 @@ impl ClusterPair {
     ///
     /// # Errors
     /// If the pair has no standby, or a cluster does not answer.
+    #[boxed]
     pub async fn present_mirror(&self) -> Result<Arc<Mirror>> {
         let [one, other] = self.see_both(None).await?;
         match (one.feeds(&other), other.feeds(&one)) {
@@ -159,6 +161,7 @@ impl ClusterPair {
     ///
     /// # Errors
     /// If neither answers.
+    #[boxed]
     pub async fn standby_client(&self) -> Result<Client> {
         match self.see_standby().await {
             Ok((standby, _)) => Ok(standby.client),

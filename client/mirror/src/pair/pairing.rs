@@ -1,6 +1,7 @@
 //! Begins and ends a pair, and fences its main cluster by hand.
 
 use waymark_client_core::AUDIT_TOPIC;
+use waymark_macros::boxed;
 use waymark_proto::mirror::ID_RANGE;
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;
@@ -91,6 +92,7 @@ impl ClusterPair {
     ///
     /// # Errors
     /// If the standby has topics or schemas of its own, or rights and `replaces` is not set.
+    #[boxed]
     pub async fn pair(&self, main: &str, replaces: bool) -> Result<Vec<String>> {
         use PairRole::{Main, Standby, Unspecified};
         let [mut main, mut standby] = self.see_both(Some(main)).await?;
@@ -137,6 +139,7 @@ impl ClusterPair {
     ///
     /// # Errors
     /// If a cluster does not answer, or would become a second writer.
+    #[boxed]
     pub async fn unpair(&self, only: Option<&str>) -> Result<Vec<String>> {
         let mut clusters = match only {
             Some(name) => {
@@ -182,6 +185,7 @@ impl ClusterPair {
     /// # Errors
     /// If it does not answer, or is a standby or in no pair. Also if a failover has promoted it,
     /// and its peer has not rejoined, or is silent and the fence is not forced.
+    #[boxed]
     pub async fn fence(&self, name: &str, is_forced: bool) -> Result<String> {
         let mut cluster = self.clusters[self.index_of(name)?].see(self.options.patience).await?;
         if !matches!(cluster.role(), PairRole::Main | PairRole::Fenced) {

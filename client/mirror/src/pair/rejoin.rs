@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde_json::json;
 use tokio::time::Instant;
 use waymark_client_core::{AUDIT_TOPIC, SchemaKey};
+use waymark_macros::boxed;
 use waymark_proto::v1 as wire;
 use wire::change_pair_request::Change;
 use wire::{CatalogRowKind as Kind, PairRole, PairStep};
@@ -120,6 +121,7 @@ impl ClusterPair {
     ///
     /// # Errors
     /// If there was no failover, a transaction stays open for `within`, or a file is not saved.
+    #[boxed(?Send)]
     pub async fn rejoin(
         &self,
         folder: &mut dyn SaveFolder,

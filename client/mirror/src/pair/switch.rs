@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use tokio::time::Instant;
+use waymark_macros::boxed;
 use waymark_proto::v1::{PairRole, PairStep};
 
 use super::hand_over::{HandOver, SwitchPlan};
@@ -18,6 +19,7 @@ impl ClusterPair {
     ///
     /// # Errors
     /// If a step is not possible in time. The error says which steps are done.
+    #[boxed(?Send)]
     pub async fn switch(
         &self,
         plan: &SwitchPlan,
@@ -103,6 +105,7 @@ impl ClusterPair {
     ///
     /// # Errors
     /// If the standby is promoted already, or a cluster does not answer.
+    #[boxed]
     pub async fn cancel_switch(&self) -> Result<Vec<String>> {
         let mut both = self.see_both(None).await?;
         both.sort_by_key(|own| (own.role() == PairRole::Standby, Reverse(own.state.term)));

@@ -108,7 +108,7 @@ async fn promote_as_planned(given: &PromoteArguments, invocation: &Invocation<'_
     };
     let wait = given.wait.min(Duration::from_secs(u32::MAX.into()));
     let Promotion { topics, grown, unchecked, .. } =
-        mirror.promote(&names, wait, waiting_notes()).await.map_err(failure)?;
+        mirror.promote(&names, wait, &mut waiting_notes()).await.map_err(failure)?;
     let promoted = newly_promoted(&topics);
     let start = "Start the producers here, and take their right to write at the source.";
     let closing = if !grown.is_empty() {

@@ -152,7 +152,7 @@ fn promotion_is_final(sim: &mut SimRun, topics: &mut MirroredTopics) -> Result<(
     let (source, described) = (topics.source.clone(), late_calls::described(sim)?);
     eventually(sim, async move |client| {
         let mirror = connected(client, &source).await;
-        mirror.promote(&[KEPT.to_owned()], PATIENCE, |_| {}).await?;
+        mirror.promote(&[KEPT.to_owned()], PATIENCE, &mut |_| {}).await?;
         let settings = client.admin().describe_configs(KEPT).await?;
         let is_copied = settings.value("retention.ms") == Some(RETENTION_MS);
         if is_copied { Ok(()) } else { Err("the source's default retention is lost".into()) }
