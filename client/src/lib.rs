@@ -45,5 +45,22 @@ pub use waymark_client_cli as cli;
 #[doc(hidden)]
 pub use waymark_client_cli::{json, oidc};
 
+// Names from earlier releases, kept for compatibility.
+#[doc(hidden)]
+pub use waymark_client_core::{
+    DeleteRecordsBefore as RecordsBefore, ErrorCode as FailureCode,
+    GroupResetResult as OffsetMoves, LeaderTransfer as LeaderMove, OffsetResetResult as OffsetMove,
+    ReplicaComparison as PartitionVerdict, Revocation as Revoking, ServerError as Refusal,
+};
+
+/// Explains a group's behaviour: see [`Explanation`](explain::Explanation).
+pub mod explain {
+    #[doc(inline)]
+    pub use waymark_client_core::explain::*;
+
+    #[doc(hidden)]
+    pub use waymark_client_core::explain::Severity as Gravity;
+}
+
 #[allow(hidden_glob_reexports, reason = "keeps the core's module of this name out of the API")]
 mod internal {}

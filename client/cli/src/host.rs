@@ -21,6 +21,7 @@ use super::{
 };
 
 /// The environment of a subcommand that the binary implements.
+#[doc(hidden)]
 #[derive(Debug)]
 pub struct HostCommand(GlobalOptions);
 

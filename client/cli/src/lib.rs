@@ -77,10 +77,8 @@ use tokio_util::sync::CancellationToken;
 pub use call::{AccessCall, Call, LoginCall, TransactionCall};
 pub use exit::{EXIT_CODES, Exit, Failure};
 pub use global::{DEFAULT_BOOTSTRAP, GlobalOptions, OutputFormat};
-#[doc(hidden)]
 pub use host::HostCommand;
 pub use input::{line_end, read_text_file};
-#[doc(hidden)]
 pub use login::{client_config, finish_renewal};
 pub use output::Output;
 pub use signals::Signals;

@@ -49,13 +49,11 @@ pub use admin::{
 };
 pub use admin::{Allowance, AllowanceChange, AllowanceList, LimitChange, TenantUsage};
 #[cfg(feature = "serde")]
-#[doc(hidden)]
 pub use admin::{AuditEntries, AuditEntry, AuditSearch};
 pub use admin::{BackupInBucket, BucketCheck, BucketStep, FailedStep, NodeBucket, PartitionTiers};
 pub use admin::{
     BlockingTransaction, TransactionDescription, TransactionListings, TransactionState,
 };
-#[doc(hidden)]
 pub use admin::{CertificateToRevoke, OldPassword, PasswordRotated, RevokedCertificate};
 pub use admin::{
     ClientProtocol, GroupProtocols, GroupRefusal, GroupRefusalKind, Metric, MetricHistory,
@@ -128,23 +126,10 @@ topic_partition_accessor!(RecordReceipt, ListedOffset, GroupOffset, OwnedPartiti
 topic_partition_accessor!(OffsetChange, PartitionLag, MemberPartition, Revocation);
 topic_partition_accessor!(OffsetResetResult, ReplicaComparison, LeaderTransfer);
 
-// Names from earlier releases, kept for compatibility.
-#[doc(hidden)]
-pub use admin::{
-    DeleteRecordsBefore as RecordsBefore, GroupResetResult as OffsetMoves,
-    LeaderTransfer as LeaderMove, OffsetResetResult as OffsetMove,
-    ReplicaComparison as PartitionVerdict, Revocation as Revoking,
-};
-#[doc(hidden)]
-pub use error::{ErrorCode as FailureCode, ServerError as Refusal};
-
 /// Explains a group's behaviour: see [`Explanation`](explain::Explanation).
 pub mod explain {
     pub use crate::admin::{
         Cause, Explanation, Facts, Finding, Moved, Pending, Phase, PhaseName, Round, Severity,
         Trigger,
     };
-
-    #[doc(hidden)]
-    pub use crate::admin::Severity as Gravity;
 }

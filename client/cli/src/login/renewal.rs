@@ -23,6 +23,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
 static RENEWING: Mutex<()> = Mutex::const_new(());
 
 /// Waits for a renewal that has begun. A process calls this before it ends.
+#[doc(hidden)]
 pub async fn finish_renewal() {
     drop(RENEWING.lock().await);
 }
@@ -54,6 +55,7 @@ impl ClientSettings {
 ///
 /// # Errors
 /// If a setting is wrong, or the login has ended.
+#[doc(hidden)]
 pub async fn client_config(pairs: Vec<(String, String)>) -> Result<ClientConfig, Failure> {
     let settings = ClientSettings::of(pairs)?;
     let config = ClientConfig::from_map(settings.pairs.iter().cloned());

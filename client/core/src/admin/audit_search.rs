@@ -20,6 +20,7 @@ const READ_BYTES: i32 = 256 << 10;
 const MOST_BYTES: usize = 32 << 20;
 
 /// The records to find.
+#[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct AuditSearch {
@@ -36,6 +37,7 @@ pub struct AuditSearch {
 }
 
 /// A record of the audit topic.
+#[doc(hidden)]
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct AuditEntry {
@@ -50,6 +52,7 @@ pub struct AuditEntry {
 }
 
 /// What a search has found.
+#[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct AuditEntries {

@@ -19,6 +19,7 @@ fn service(link: &NodeLink) -> RotationServiceClient<Channel> {
 }
 
 /// The outcome of [`Admin::rotate_password`].
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PasswordRotated {
@@ -29,6 +30,7 @@ pub struct PasswordRotated {
 }
 
 /// A replaced password that is still valid.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OldPassword {
@@ -39,6 +41,7 @@ pub struct OldPassword {
 }
 
 /// What [`Admin::revoke_certificate`] revokes.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CertificateToRevoke {
@@ -61,6 +64,7 @@ impl CertificateToRevoke {
 }
 
 /// A certificate that every node refuses.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
