@@ -1,8 +1,8 @@
 //! Fuzz targets: the batch decoder decodes or refuses any bytes from a client or a node, and never
 //! panics.
 
-use bolero::check;
 use bytes::Bytes;
+use waymark_fuzzing::check;
 
 use crate::batch;
 

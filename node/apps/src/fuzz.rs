@@ -1,6 +1,6 @@
 //! Fuzz targets: a caller's strings and JSON are read or refused, and never cause a panic.
 
-use bolero::check;
+use waymark_fuzzing::check;
 use waymark_proto::ids::ClusterId;
 
 use crate::http::parse_as_any;

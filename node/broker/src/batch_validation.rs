@@ -179,7 +179,7 @@ pub(super) fn stamp_time(batch: &Bytes, time_ms: i64) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use bolero::check as fuzz;
+    use waymark_fuzzing::check as fuzz;
     use waymark_proto::batch::{Compression, PlainRecord, decode, encode};
 
     use super::*;

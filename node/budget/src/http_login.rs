@@ -65,7 +65,7 @@ mod tests {
         assert!(
             matches!(read, Some(Presented::Password(user, it)) if user == "a" && it.expose() == "b:c")
         );
-        bolero::check!().for_each(|bytes: &[u8]| {
+        waymark_fuzzing::check!().for_each(|bytes: &[u8]| {
             drop(HeaderValue::from_bytes(&[b"Basic ", bytes].concat()).map(|it| presented(&it)));
         });
     }

@@ -234,7 +234,7 @@ mod tests {
     fn any_bytes_in_any_pieces_give_their_frames_or_an_error() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let _timers = runtime.enter();
-        bolero::check!().for_each(|bytes: &[u8]| {
+        waymark_fuzzing::check!().for_each(|bytes: &[u8]| {
             let [piece, size, rest @ ..] = bytes else { return };
             // Random bytes rarely begin with a legal length, so whole frames go first.
             let whole = rest.chunks(usize::from(*size) + 1).take(3);

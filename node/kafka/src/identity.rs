@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn no_answer_causes_a_panic() {
-        bolero::check!().for_each(|bytes: &[u8]| {
+        waymark_fuzzing::check!().for_each(|bytes: &[u8]| {
             let _ = AnsweringNode::read(Bytes::copy_from_slice(bytes));
         });
     }

@@ -249,7 +249,7 @@ mod tests {
         assert_eq!([plain(b"admin\0a\0p"), plain(b"a\0p")], [None; 2]);
         assert_eq!(bearer(b"n,,\x01auth=Bearer t\x01\x01"), Some(("", "t")));
         assert_eq!(bearer(b"n,a=u,\x01host=h\x01auth=bearer t\x01\x01"), Some(("u", "t")));
-        bolero::check!().for_each(|bytes: &[u8]| {
+        waymark_fuzzing::check!().for_each(|bytes: &[u8]| {
             let _ = (plain(bytes), bearer(&[b"n,", bytes].concat()));
         });
     }

@@ -224,7 +224,8 @@ mod tests {
 
     #[test]
     fn no_bytes_make_the_reader_of_headers_panic() {
-        bolero::check!().for_each(|bytes: &[u8]| drop(open(&mut Bytes::copy_from_slice(bytes))));
+        waymark_fuzzing::check!()
+            .for_each(|bytes: &[u8]| drop(open(&mut Bytes::copy_from_slice(bytes))));
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Fuzz targets: any bytes in a committed entry or a checkpoint row are parsed or refused without a
 //! panic. A panic would crash every replica at the same entry.
 
-use bolero::check;
 use bytes::Bytes;
+use waymark_fuzzing::check;
 use waymark_proto::ids::ShardId;
 
 use super::batch::{BatchHeader, stamp};

@@ -235,7 +235,7 @@ mod tests {
             drop(read::<T>(&mut bytes.clone(), fixed, Lengths::Fixed));
             drop(read::<T>(&mut bytes.clone(), variable, Lengths::Variable));
         }
-        bolero::check!().for_each(|bytes: &[u8]| {
+        waymark_fuzzing::check!().for_each(|bytes: &[u8]| {
             let bytes = Bytes::copy_from_slice(bytes);
             try_all::<ProduceRequest>(&bytes, 8, 9);
             try_all::<FetchRequest>(&bytes, 11, 12);

@@ -191,7 +191,7 @@ mod tests {
     #[test]
     fn any_bytes_give_records_or_an_error() {
         let head = stored(Compression::None).slice(..HEADER_LEN);
-        bolero::check!().for_each(|payload: &[u8]| {
+        waymark_fuzzing::check!().for_each(|payload: &[u8]| {
             let mut batch = [&head[..], payload].concat();
             let length = u32::try_from(batch.len() - LENGTH_EXCLUDES).unwrap();
             batch[field::LENGTH].copy_from_slice(&length.to_be_bytes());

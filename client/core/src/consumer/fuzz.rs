@@ -1,9 +1,9 @@
 //! Fuzz targets: any response from a node is decoded or rejected with an error, without a panic.
 
-use bolero::check;
 use bytes::Bytes;
 use prost::Message;
 use tonic::{Code, Status};
+use waymark_fuzzing::check;
 use waymark_proto::v1 as wire;
 
 use super::decode::Decoder;

@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(user("n,a=a=2Cb=3D,n=a=2Cb=3D,r=x,ext=1").as_deref(), Some("a,b="));
         assert_eq!([user("n,a=admin,n=a,r=x"), user("p=tls-unique,,n=a,r=x")], [None, None]);
         let exchange = exchange();
-        bolero::check!().for_each(|bytes: &[u8]| {
+        waymark_fuzzing::check!().for_each(|bytes: &[u8]| {
             drop(ClientFirst::read(&[b"n,", bytes].concat()));
             assert_eq!(exchange.verify(&[b"c=biws,r=", bytes].concat()), None);
         });

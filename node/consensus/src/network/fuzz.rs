@@ -1,9 +1,9 @@
 //! Fuzz targets: any message from a peer is decoded or rejected without a panic. A peer may run
 //! another version, or be faulty.
 
-use bolero::check;
 use bytes::Bytes;
 use prost::Message;
+use waymark_fuzzing::check;
 use waymark_node_storage::shard_store::MissingRange;
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 use waymark_proto::peer;

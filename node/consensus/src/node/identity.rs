@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn no_file_makes_a_node_panic() {
-        bolero::check!().for_each(|body: &[u8]| {
+        waymark_fuzzing::check!().for_each(|body: &[u8]| {
             let _ = decode(body);
             // Again, with a valid checksum.
             let _ = decode(&[&crc32c::crc32c(body).to_le_bytes(), body].concat());

@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn any_message_ends_where_its_prefix_says() {
-        bolero::check!().for_each(|message: &[u8]| {
+        waymark_fuzzing::check!().for_each(|message: &[u8]| {
             let (mut scan, bytes) = (EntryScan::default(), framed(message));
             assert_eq!(scan.advance(&bytes).bytes, bytes.len());
             assert_eq!(scan.advance(&framed(&[0x0a, 0])), MessageSize { bytes: 7, entries: 1 });

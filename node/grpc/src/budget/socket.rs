@@ -257,6 +257,6 @@ mod tests {
 
     #[test]
     fn no_bytes_make_the_scan_of_frames_panic() {
-        bolero::check!().for_each(|bytes: &[u8]| FrameScan::default().advance(bytes));
+        waymark_fuzzing::check!().for_each(|bytes: &[u8]| FrameScan::default().advance(bytes));
     }
 }

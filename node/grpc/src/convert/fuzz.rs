@@ -1,9 +1,9 @@
 //! Fuzz targets: any client input is parsed or refused with a message, and never causes a panic.
 
-use bolero::check;
 use prost::Message;
 use tokio::time::Instant;
 use waymark_fake_broker::orders;
+use waymark_fuzzing::check;
 use waymark_node_broker::admin::Topic;
 use waymark_node_broker::groups::coordinator::Actor;
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};

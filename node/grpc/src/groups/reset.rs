@@ -366,7 +366,7 @@ mod tests {
     #[test]
     fn no_target_of_a_reset_makes_a_node_panic() {
         let log = LogBounds { start: 3, end: i64::MAX, at_time: None };
-        bolero::check!().for_each(|bytes: &[u8]| {
+        waymark_fuzzing::check!().for_each(|bytes: &[u8]| {
             if let Ok(target) = <v1::ResetTarget as prost::Message>::decode(bytes)
                 && let Ok(requested) = requested(&target)
             {

@@ -59,6 +59,6 @@ mod tests {
 
     #[test]
     fn no_bytes_make_the_search_for_them_panic() {
-        bolero::check!().for_each(|bytes: &[u8]| drop(cut_out::<2>(bytes, 1)));
+        waymark_fuzzing::check!().for_each(|bytes: &[u8]| drop(cut_out::<2>(bytes, 1)));
     }
 }

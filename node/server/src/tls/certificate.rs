@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn no_bytes_make_the_reader_panic() {
-        bolero::check!()
+        waymark_fuzzing::check!()
             .for_each(|bytes: &[u8]| drop(Certificate::read(&[b"\x30\x82", bytes].concat())));
     }
 }

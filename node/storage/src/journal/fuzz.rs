@@ -3,8 +3,8 @@
 //! runs each target briefly with random bytes; `cargo bolero test` runs one, guided by coverage,
 //! until it is stopped.
 
-use bolero::check;
 use bytes::Bytes;
+use waymark_fuzzing::check;
 
 use super::flush_format::Flush;
 use super::frame::JournalFrame;

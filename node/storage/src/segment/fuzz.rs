@@ -1,8 +1,8 @@
 //! Fuzz targets: the decoders of segments and checkpoints accept or reject any input from a disk or
 //! a peer, and never panic. Checkpoint inputs are also tried with a valid checksum.
 
-use bolero::check;
 use bytes::Bytes;
+use waymark_fuzzing::check;
 
 use super::frame::{self, Decoded, Head};
 use super::manifest;

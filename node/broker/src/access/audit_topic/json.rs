@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn any_text_and_any_time_give_one_object_in_which_the_text_is_a_value() {
-        bolero::check!().with_type::<(String, i64)>().for_each(|(text, time_ms)| {
+        waymark_fuzzing::check!().with_type::<(String, i64)>().for_each(|(text, time_ms)| {
             let fields = JsonFields::of_type("refusal").with("reason", text.as_str());
             let value = fields.record(*time_ms, &JsonFields::default(), 2).value.unwrap();
             let object: serde_json::Map<_, _> = serde_json::from_slice(&value).unwrap();

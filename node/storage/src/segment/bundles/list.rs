@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn any_bytes_with_a_valid_checksum_decode_or_are_refused() {
-        bolero::check!().for_each(|bytes| {
+        waymark_fuzzing::check!().for_each(|bytes| {
             let object = [&FORMAT.to_le_bytes(), bytes].concat();
             if let Ok(list) = ChunkList::decode(object.clone().into(), &bundle_of(&object)) {
                 assert_eq!(list.above(39).len(), 1);
