@@ -47,7 +47,8 @@ edition = "2024"
 
 [profile.dev]
 debug = false
-package."*" = { debug-assertions = false, overflow-checks = false }
+debug-assertions = false
+overflow-checks = false
 
 $(sed -n '/^\[dependencies\]$/,/^```$/{/^```$/q;p}' "$checkout/docs/client.md" | sed "s|git = \"[^\"]*\"|path = \"$checkout/client\"|")
 MANIFEST

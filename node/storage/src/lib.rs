@@ -2,6 +2,8 @@
 //! batches), tables and checkpoints, all built on the `Disk` trait. Never decides which entries are
 //! committed; the consensus layer does.
 
+#![allow(clippy::disallowed_macros, reason = "the tests enable debug assertions in this crate")]
+
 pub mod bucket;
 mod damaged_range;
 pub mod digest;
