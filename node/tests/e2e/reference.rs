@@ -1,5 +1,5 @@
 //! Generates the pages of `docs/reference` from the program, and fails if a page differs.
-//! `WAYMARK_REWRITE_REFERENCE=1 cargo test --workspace reference` writes them.
+//! `WAYMARK_REWRITE_REFERENCE=1 tests/cluster.sh reference` writes them.
 
 use std::fmt::Write as _;
 use std::path::Path;
