@@ -63,8 +63,8 @@ pub(crate) fn check_features_of_demo() -> Vec<Finding> {
     let config = fs::read_to_string(root().join(".cargo/config.toml")).expect("Cargo's settings");
     let alias = config.lines().find_map(|line| line.strip_prefix("demo = \"run "));
     let options = alias.expect("the alias `demo`").split(' ').take_while(|word| *word != "--");
-    let demo = packages("normal,build", &options.collect::<Vec<_>>());
-    let tests = packages("normal,build,dev", &[]);
+    let demo = packages("normal,no-proc-macro", &options.collect::<Vec<_>>());
+    let tests = packages_of_tests(&[]);
     let cure = |package| {
         format!("`cargo test` builds {package} again after `cargo demo`: give both its features")
     };

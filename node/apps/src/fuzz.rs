@@ -17,7 +17,8 @@ fn read<T: Opaque + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
 
 #[test]
 fn no_ticket_ack_id_or_cursor_makes_a_node_panic() {
-    check!().with_max_len(1_024).for_each(|bytes: &[u8]| {
+    check!().for_each(|bytes: &[u8]| {
+        let bytes = &bytes[..bytes.len().min(1_024)];
         read::<PublishTicket>(bytes);
         read::<WriterTicket>(bytes);
         read::<RecordAck>(bytes);

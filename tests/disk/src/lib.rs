@@ -8,8 +8,8 @@
 //! the restarted node.
 //!
 //! The tests of several layers also share [`conditions`], the kinds of faults and damage;
-//! [`reference_rows`], a reader of `.refs` files; and [`store_model`] and [`shard_model`], which
-//! compute what a replica must hold.
+//! [`reference_rows`], a reader of `.refs` files; [`store_model`] and [`shard_model`], which
+//! compute what a replica must hold; and [`sweeps`], which sizes long searches.
 
 mod bucket;
 pub mod conditions;
@@ -28,6 +28,7 @@ mod references;
 mod rot;
 pub mod shard_model;
 pub mod store_model;
+pub mod sweeps;
 mod sync;
 
 use std::collections::BTreeMap;

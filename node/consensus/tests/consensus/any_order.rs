@@ -25,6 +25,7 @@ use waymark_node_storage::shard_store::{ShardStore, Store};
 use waymark_proto::ids::ShardId;
 use waymark_sim_disk::shard_model::{LEADER, Truth};
 use waymark_sim_disk::store_model::{KEY, die, open_store, options, pull_all, simulated};
+use waymark_sim_disk::sweeps;
 use waymark_sim_disk::{Faults, SimDisk};
 
 /// Restarts of a run.
@@ -257,7 +258,7 @@ fn search(seeds: u64) -> Result<(), String> {
 
 #[test]
 fn a_replica_is_of_one_age_whatever_failed_and_in_whichever_order() {
-    search(1000).unwrap();
+    search(sweeps::sample(1000)).unwrap();
 }
 
 #[test]

@@ -12,6 +12,7 @@ use waymark_node_storage::disk::{Disk, OpenMode};
 use waymark_node_storage::journal::{Journal, JournalError, JournalOptions, ShardLog};
 use waymark_node_storage::raft_record::LogEntry;
 use waymark_proto::ids::ReplicaKey;
+use waymark_sim_disk::sweeps;
 use waymark_sim_disk::{Crash, SimDisk};
 
 use super::{
@@ -286,9 +287,12 @@ fn a_flipped_bit_is_named_mended_or_keeps_a_replica_from_running() {
 #[test]
 fn lost_blocks_are_named_mended_or_keep_replicas_from_running() {
     for count in [1, 2, 5] {
-        let said = hurt_all(0..120, Hurt::Blocks(count)).unwrap();
+        let said = hurt_all(0..sweeps::sample(120), Hurt::Blocks(count)).unwrap();
         println!("{count} blocks: {said:?}");
-        assert!(said.damaged > 20 && said.mended > 20 && said.doubtful > 0, "{said:?}");
+        // A sample is too small to reach every outcome.
+        let is_sample = sweeps::divisor() > 1;
+        let has_all_outcomes = said.damaged > 20 && said.mended > 20 && said.doubtful > 0;
+        assert!(if is_sample { said.damaged > 0 } else { has_all_outcomes }, "{said:?}");
     }
 }
 

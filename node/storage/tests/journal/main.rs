@@ -26,6 +26,7 @@ use waymark_node_storage::disk::{Disk, OpenMode};
 use waymark_node_storage::journal::{Expected, Journal, JournalError, JournalOptions, ShardLog};
 use waymark_node_storage::raft_record::{EntryKind, LogEntry, LogId, Vote};
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey, ShardId};
+use waymark_sim_disk::sweeps;
 use waymark_sim_disk::{Crash, Faults, SimDisk};
 
 const SHARDS: u32 = 4;
@@ -409,12 +410,12 @@ fn search(seeds: std::ops::Range<u64>, with_io_errors: bool) -> Option<(u64, Str
 
 #[test]
 fn what_was_acknowledged_survives_every_kind_of_crash() {
-    assert_eq!(search(0..300, false), None);
+    assert_eq!(search(0..sweeps::sample(300), false), None);
 }
 
 #[test]
 fn a_failed_sync_never_passes_for_durable() {
-    assert_eq!(search(1000..1300, true), None);
+    assert_eq!(search(1000..1000 + sweeps::sample(300), true), None);
 }
 
 #[test]

@@ -13,6 +13,7 @@ use waymark_node_storage::disk::Disk;
 use waymark_node_storage::shard_store::{ShardStore, Store};
 use waymark_node_storage::tables::MemoryTables;
 use waymark_sim_disk::store_model::{KEY, Logs, Op, die, open, open_with, options, simulated};
+use waymark_sim_disk::sweeps;
 use waymark_sim_disk::{Faults, SimDisk};
 
 /// A requested checkpoint, and the operations applied between it and the next.
@@ -138,17 +139,17 @@ const WHERE_A_NAME_IS_LOST: u64 = 3_000;
 
 #[test]
 fn a_restart_finds_a_checkpoint_that_was_asked_for_and_all_that_it_names() {
-    search(300, 0.0).unwrap();
+    search(sweeps::sample(300), 0.0).unwrap();
 }
 
 #[test]
 fn a_sync_that_failed_is_never_believed_by_a_later_checkpoint() {
-    search(300, 0.05).unwrap();
+    search(sweeps::sample(300), 0.05).unwrap();
 }
 
 #[test]
 fn a_start_makes_the_name_of_the_checkpoint_that_it_finds_durable() {
-    search(WHERE_A_NAME_IS_LOST, 0.0).unwrap();
+    search(sweeps::sample(WHERE_A_NAME_IS_LOST), 0.0).unwrap();
 }
 
 #[test]

@@ -12,6 +12,7 @@ use waymark_node_base::mutants;
 use waymark_node_storage::shard_store::SegmentKey;
 use waymark_node_storage::shard_store::{ShardStore, StoreError};
 use waymark_sim_disk::store_model::{Log, Logs, Op, die, open, simulated};
+use waymark_sim_disk::sweeps;
 use waymark_sim_disk::{Crash, Faults, SimDisk};
 
 /// A checkpoint of the source.
@@ -220,7 +221,7 @@ fn search(seeds: u64) -> Result<(), String> {
 
 #[test]
 fn a_laggard_finds_the_manifest_that_it_installed_whatever_the_power_does() {
-    search(300).unwrap();
+    search(sweeps::sample(300)).unwrap();
 }
 
 #[test]
@@ -231,7 +232,7 @@ fn a_manifest_that_is_installed_unverified_is_caught() {
 
 #[test]
 fn what_an_earlier_life_pulled_gets_a_durable_name() {
-    search(3000).unwrap();
+    search(sweeps::sample(3000)).unwrap();
 }
 
 #[test]

@@ -21,6 +21,7 @@ use waymark_node_storage::shard_store::SegmentKey;
 use waymark_node_storage::shard_store::{ShardStore, Store};
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey};
 use waymark_sim_disk::store_model::{KEY, Logs, Op, die, open_with, options, simulated};
+use waymark_sim_disk::sweeps;
 use waymark_sim_disk::{Crash, Faults, SimDisk};
 
 const LEADER: ReplicaId = ReplicaId { node: NodeId(1), incarnation: 1 };
@@ -220,7 +221,7 @@ fn search(seeds: u64) -> Result<(), String> {
 
 #[test]
 fn a_restart_finds_all_batches_wherever_they_stand() {
-    search(200).unwrap();
+    search(sweeps::sample(200)).unwrap();
 }
 
 #[test]

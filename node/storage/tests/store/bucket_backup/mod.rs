@@ -14,6 +14,7 @@ use waymark_node_storage::backup::{
 use waymark_node_storage::bucket::names::PartitionFolder;
 use waymark_proto::ids::ClusterId;
 use waymark_sim_disk::store_model::{Op, simulated};
+use waymark_sim_disk::sweeps;
 use waymark_sim_disk::{BucketCondition, MemoryBucket, SimDisk};
 
 use self::fixture::{
@@ -60,7 +61,7 @@ async fn assert_tidy(bucket: &Arc<MemoryBucket>) {
 fn a_run_that_dies_at_any_request_leaves_a_whole_backup_and_the_next_goes_on() {
     simulated(async {
         let (moments, first) = history().await;
-        for request in 0.. {
+        for request in (0..).step_by(usize::try_from(sweeps::divisor()).unwrap()) {
             let mut has_failed = false;
             for arrives_late in [false, true] {
                 let bucket = fork(&first);
