@@ -190,6 +190,7 @@ fn busy_leaders_part_unless_an_operator_has_chosen_them() {
 
 /// With `--nocapture`, this prints the times that `docs/benchmarks.md` gives.
 #[test]
+#[ignore = "slow; tests/cluster.sh runs it"]
 fn a_thousand_shards_spread_over_a_hundred_nodes() {
     for (first, shards_per_node) in [(4, 250), (50, 20), (100, 10)] {
         let mut view = grown(first, 100, shards_per_node);

@@ -72,6 +72,7 @@ async fn journal_delay_on_a_saturated_disk(was_fast: bool) -> Duration {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_saturated_disk_delays_a_vote_by_less_than_an_election_timeout() {
     for was_fast in [false, true] {
         let delay = journal_delay_on_a_saturated_disk(was_fast).await;

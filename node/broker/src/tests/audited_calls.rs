@@ -78,6 +78,7 @@ async fn only_the_import_that_deletes_records_is_audited() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_flood_leaves_a_gap_with_its_source_and_hides_no_deletion() {
     let node = AuditedNode::start().await;
     let admin = node.admin();

@@ -172,6 +172,7 @@ async fn not_even_a_super_user_writes_the_topic() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn each_principals_first_read_and_write_in_an_hour_is_recorded() {
     let node = AuditedNode::start().await;
     node.allow(["orders".to_owned()]).await;

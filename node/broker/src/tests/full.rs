@@ -87,6 +87,7 @@ async fn reads_commits_and_changes_of_topics_go_on_without_room_for_records() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn retention_goes_on_without_room_for_records() {
     let limits =
         limits_with(BrokerSection { retention_interval: Duration::from_secs(60), ..settings() });
@@ -117,6 +118,7 @@ async fn the_full_node_is_a_problem_of_the_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn the_journal_keeps_entries_for_followers_only_while_the_disk_has_room() {
     let fixture = BrokerFixture::start().await;
     for _ in 0..120 {

@@ -397,6 +397,7 @@ const CAUSES: [EventKind; 13] = [
 
 /// Twelve things happen to a group, and each leaves the event that names its cause.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn each_of_twelve_causes_is_told_by_its_own_name() {
     let mut fixture = BrokerFixture::start().await;
     let mut reported = join(&fixture, "a").await;
@@ -509,6 +510,7 @@ async fn a_group_that_was_idle_for_thirty_days_resumes_where_it_was() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn where_a_retention_is_set_an_expiry_is_announced_before_it_comes() {
     let day = Duration::from_secs(24 * 3600);
     let limits = limits_with(BrokerSection { offset_retention: 8 * day, ..settings() });

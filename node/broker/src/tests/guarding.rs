@@ -119,6 +119,7 @@ impl GuardedNode {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn an_import_drops_the_keys_that_a_node_has_derived_and_keeps_other_imports() {
     let node = GuardedNode::start().await;
     node.set_password("the old password").await;

@@ -16,6 +16,7 @@ const A_MINUTE_MS: i64 = 60_000;
 const PAST_A_CHECK: Duration = Duration::from_secs(61);
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn records_without_a_time_are_as_old_as_their_append() {
     let limits =
         limits_with(BrokerSection { retention_interval: Duration::from_secs(60), ..settings() });

@@ -72,6 +72,7 @@ async fn a_replaced_process_may_repeat_its_commit_and_is_fenced_in_every_other_c
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_producer_may_abort_what_has_timed_out_until_it_is_replaced() {
     let fixture = BrokerFixture::start().await;
     let old = fixture.take_id("job").await.unwrap();
@@ -131,6 +132,7 @@ async fn offsets_of_an_unknown_member_need_a_negative_generation_and_an_empty_gr
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn at_the_limit_one_idle_id_makes_room_and_those_of_several_transactions_go_last() {
     let mut options = limits();
     options.transaction.max_ids = 5;

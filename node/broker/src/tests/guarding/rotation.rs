@@ -99,6 +99,7 @@ impl GuardedNode {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn an_old_password_and_its_logins_hold_until_their_time_ends() {
     let node = GuardedNode::start().await;
     node.set_password(FIRST).await;
@@ -124,6 +125,7 @@ async fn an_old_password_and_its_logins_hold_until_their_time_ends() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_retry_prolongs_nothing_and_does_not_undo_the_next_rotation() {
     let node = GuardedNode::rotated().await;
     node.fixture.clock.set(NOON + 1_000);
@@ -136,6 +138,7 @@ async fn a_retry_prolongs_nothing_and_does_not_undo_the_next_rotation() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn rotations_at_the_same_time_both_take_effect_and_bad_ones_are_refused() {
     let node = GuardedNode::start().await;
     let admin = node.admin();
@@ -151,6 +154,7 @@ async fn rotations_at_the_same_time_both_take_effect_and_bad_ones_are_refused() 
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_plain_change_or_an_early_end_cuts_an_old_password_off() {
     let node = GuardedNode::rotated().await;
     let (old, new) = (node.login(FIRST).await, node.login(SECOND).await);
@@ -162,6 +166,7 @@ async fn a_plain_change_or_an_early_end_cuts_an_old_password_off() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn an_old_password_does_not_change_its_user_even_with_every_right() {
     let node = GuardedNode::start().await;
     node.set_password(FIRST).await;

@@ -69,6 +69,7 @@ async fn a_lock_that_expires_while_nothing_can_be_stored_counts_no_delivery() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn an_expelled_member_without_a_session_loses_its_locks() {
     let node = QueueNode::start(&["share.record.lock.duration.ms=600000"]).await;
     node.produce("-").await;

@@ -42,6 +42,7 @@ fn long_poll() -> ShareFetch {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn local_jobs_come_while_the_bucket_is_away_and_the_others_once_it_is_back() {
     for order in ["share.order=none", "share.order=key"] {
         let (node, bucket) = with_hanging_bucket(&[order]).await;
@@ -60,6 +61,7 @@ async fn local_jobs_come_while_the_bucket_is_away_and_the_others_once_it_is_back
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_search_for_the_first_offset_in_the_bucket_keeps_no_local_job_back() {
     let (node, _bucket) = with_hanging_bucket(&["share.auto.offset.reset=by_duration:PT2H"]).await;
     node.0.append(to(3, batch(1, None))).await.unwrap();

@@ -42,6 +42,7 @@ async fn only_unfinished_records_use_up_the_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_node_hands_out_a_bounded_number_of_records_to_all_groups_together() {
     let node = QueueNode::start(&[]).await;
     node.0.append(to(0, batch(2_000, None))).await.unwrap();
@@ -59,6 +60,7 @@ async fn a_node_hands_out_a_bounded_number_of_records_to_all_groups_together() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn an_acknowledgement_needs_all_of_its_locks() {
     holds_unless("late-ack-accepted", async || {
         let node = QueueNode::start(&[]).await;

@@ -184,6 +184,7 @@ async fn letters_wait_at_the_limit_of_their_topic_and_the_settings_say_so() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn letters_keep_to_the_quota_of_their_author() {
     let queue = AuthoredQueue::of_ann().await;
     let entity = QuotaEntity { user: Some("ann".to_owned()), client_id: None };
@@ -197,6 +198,7 @@ async fn letters_keep_to_the_quota_of_their_author() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn retention_spares_the_original_of_a_waiting_letter_for_a_bounded_time() {
     for (late_ms, copies) in [(LETTER_HOLD_MS, 1), (LETTER_HOLD_MS + 2_000, 0)] {
         let queue = AuthoredQueue::of_ann().await;

@@ -42,6 +42,7 @@ impl Tiered {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_pass_removes_old_values_from_bundles_and_readers_pass_the_gaps() {
     // The long values keep the pass from joining their bundles.
     let long = |key| format!("{key}={}", "v".repeat(300));

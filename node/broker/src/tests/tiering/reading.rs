@@ -53,6 +53,7 @@ impl Tiered {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_lookup_by_time_finds_each_record_in_either_tier() {
     holds_unless("time-from-tail", async || {
         let tiered = Tiered::offloaded().await;
@@ -68,6 +69,7 @@ async fn a_lookup_by_time_finds_each_record_in_either_tier() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn many_readers_get_through_a_small_cache() {
     let tiered = Tiered::offloaded().await;
     let store = tiered.node.consensus.bundles().unwrap();
@@ -80,6 +82,7 @@ async fn many_readers_get_through_a_small_cache() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_hanging_bucket_delays_no_append_and_no_local_read() {
     holds_unless("miss-holds-permit", async || {
         let tiered = Tiered::offloaded().await;
@@ -103,6 +106,7 @@ async fn a_hanging_bucket_delays_no_append_and_no_local_read() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_damaged_or_missing_object_is_named_and_never_served() {
     for kind in ["/part-0", "/list"] {
         for is_missing in [false, true] {
@@ -125,6 +129,7 @@ async fn a_damaged_or_missing_object_is_named_and_never_served() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn aborted_records_stay_hidden_in_the_bucket() {
     holds_unless("cold-page-skipped", async || {
         let tiered = Tiered::start(&[]).await;
@@ -141,6 +146,7 @@ async fn aborted_records_stay_hidden_in_the_bucket() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_read_whose_segment_leaves_meanwhile_goes_on_in_the_bucket() {
     holds_unless("seam-out-of-range", async || {
         let tiered = Tiered::start(&[]).await;

@@ -74,6 +74,7 @@ impl Tiered {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_sweep_finds_an_emptied_object_and_a_repair_gives_up_only_its_records() {
     let (tiered, uploads) = Tiered::grown().await;
     tiered.bucket.set(&format!("{}/part-0", uploads[1]), Some(Bytes::new()));
@@ -86,6 +87,7 @@ async fn a_sweep_finds_an_emptied_object_and_a_repair_gives_up_only_its_records(
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_changed_byte_is_found_by_reading_outlasts_a_restart_and_costs_one_batch() {
     let (tiered, uploads) = Tiered::grown().await;
     tiered.flip(&uploads[1]);
@@ -101,6 +103,7 @@ async fn a_changed_byte_is_found_by_reading_outlasts_a_restart_and_costs_one_bat
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_lost_list_costs_no_record() {
     let (tiered, _) = Tiered::grown().await;
     tiered.lose("/list");
@@ -122,6 +125,7 @@ async fn a_reader_reaches_the_end_of_a_log_whose_last_upload_is_lost() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_repair_takes_no_record_that_a_recovery_has_lost_and_sweeps_spare_it() {
     let (tiered, uploads) = Tiered::grown().await;
     tiered.bucket.set(&format!("{}/keep-15", uploads[1]), Some(Bytes::new()));
@@ -193,6 +197,7 @@ async fn a_repair_refuses_to_lose_the_list_of_aborted_transactions() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_repair_takes_no_batch_of_an_epoch_that_had_ended_before_its_offset() {
     let tiered = Tiered::start(&[]).await;
     tiered.offload_ten().await;

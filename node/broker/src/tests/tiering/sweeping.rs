@@ -28,6 +28,7 @@ impl Tiered {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn an_upload_that_a_sweep_has_deleted_can_never_finish() {
     for bug in ["sweep-unfenced", "stale-offload", "orphan-stays"] {
         holds_unless(bug, async || {
@@ -43,6 +44,7 @@ async fn an_upload_that_a_sweep_has_deleted_can_never_finish() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_sweep_leaves_a_running_upload_alone() {
     let settings = BucketSection { request_timeout: 300 * SECOND, ..bucket_settings() };
     let tiered = Tiered::with(settings, &[]).await;
@@ -88,6 +90,7 @@ async fn a_missing_object_stops_the_sweep_of_its_partition() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn a_cluster_that_has_lost_its_claim_changes_nothing_until_an_operator_claims() {
     let stands_still = async |claim: Option<&'static str>, cause: &str| {
         let tiered = Tiered::start(&[]).await;

@@ -25,6 +25,7 @@ async fn old_segments_leave_the_disk_and_read_back_after_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn uploads_extend_a_bundle_up_to_its_limit() {
     holds_unless("bundle-never-grows", async || {
         let tiered =
@@ -41,6 +42,7 @@ async fn uploads_extend_a_bundle_up_to_its_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; tests/cluster.sh runs it"]
 async fn no_segment_leaves_before_its_upload_has_read_back() {
     holds_unless("offload-unverified", async || {
         let tiered = Tiered::start(&[]).await;
