@@ -330,5 +330,5 @@ impl Export {
 
 /// Leaves out the timestamp and the headers, which a restore may change.
 fn checksum(key: Option<&[u8]>, value: Option<&[u8]>) -> u32 {
-    [key, value].into_iter().flatten().fold(0, |sum, bytes| crc32c::crc32c_append(sum, bytes))
+    [key, value].into_iter().flatten().fold(0, crc32c::crc32c_append)
 }
