@@ -11,7 +11,7 @@ list_slow_checks() {
     if has_part tests; then grep '^rest::' <<<"$tests" && echo tests/upgrade.sh; fi
     if has_part clients; then grep -v '^rest::' <<<"$tests"; fi
     if has_part deploy; then echo deploy/checks; fi
-    if has_part style; then echo .ci/check-macos; fi
+    if has_part style; then printf '%s\n' .ci/check-crates .ci/check-macos; fi
     if has_part release; then .ci/check-release --list | sed 's|^|release/|'; fi
 }
 
@@ -78,7 +78,7 @@ run_slow_checks() {
         fi
         if [ -n "$reason" ]; then leave_out "$filter" ${#names[@]} "$reason" && continue; fi
         case $filter in
-            .ci/check-macos) step "$filter" .ci/check-macos ;;
+            .ci/check-*) step "$filter" "$filter" ;;
             deploy/checks) step "$filter" deploy/checks/run.sh "$target/cluster/waymark" ;;
             tests/upgrade.sh) step "$filter" tests/upgrade.sh --last "$target/releases" ;;
             release/) for name in "${names[@]}"; do step "$name" .ci/check-release "${name#release/}"; done ;;
