@@ -59,7 +59,9 @@ bytes = "1"
 futures = "0.3"
 parking_lot = "0.12"
 rusqlite = { version = "0.41", default-features = false, features = ["bundled"] }
+tempfile = "3"
 tokio-util = { version = "0.7", features = ["rt"] }
+uuid = { version = "1", features = ["v4"] }
 MANIFEST
     while read -r release; do
         rm -rf examples
