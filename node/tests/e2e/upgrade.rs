@@ -25,6 +25,16 @@ const RECORDS: u32 = 400_000;
 /// Low thresholds, so that replicas checkpoint during the test, each at a different entry.
 const SETTINGS: &str = "[consensus]\ncheckpoint_bytes = \"1 MiB\"\ncheckpoint_interval = \"3s\"\n";
 
+/// The release that already has every feature of this build. An upgrade from it has nothing to
+/// finish. Set this to `None` when you add a feature.
+const RELEASE_WITH_ALL_FEATURES: Option<&str> = Some("0.5.0");
+
+fn release_has_all_features() -> bool {
+    let output = std::process::Command::new(Program::Released.path()).arg("--version").output();
+    let version = String::from_utf8(output.unwrap().stdout).unwrap();
+    version.split_whitespace().nth(1) == RELEASE_WITH_ALL_FEATURES
+}
+
 /// Background admin load: every kind of operation on topics, settings, groups and offsets.
 #[derive(Default)]
 struct Administration {
@@ -146,9 +156,15 @@ async fn nodes_are_upgraded_one_by_one_and_may_go_back_until_the_upgrade_is_fini
 /// Finishes the upgrade, after which no node can be downgraded.
 async fn finish(cluster: &mut Cluster, client: &Client) {
     let health = client.admin().health().await.unwrap();
-    assert!(health.notes.iter().any(|(_, note)| note.contains("--finish")), "{health:?}");
+    let advises_finish = health.notes.iter().any(|(_, note)| note.contains("--finish"));
     let before = client.admin().describe_upgrade().await.unwrap();
     assert!(before.features.iter().all(|feature| feature.supported), "{before:?}");
+    if release_has_all_features() {
+        assert!(!advises_finish, "{health:?}");
+        assert!(before.features.iter().all(|feature| feature.active), "{before:?}");
+        return;
+    }
+    assert!(advises_finish, "{health:?}");
     assert!(before.features.iter().any(|feature| !feature.active), "{before:?}");
     let active = client.admin().finish_upgrade().await.unwrap();
     assert!(!active.is_empty());
@@ -223,7 +239,9 @@ async fn a_development_cluster_of_a_release_names_the_command_that_finishes_its_
     assert!(health.wait().await.0.success());
     kill_process(Pid::from_raw(first.id().unwrap().cast_signed()).unwrap(), Signal::TERM).unwrap();
     first.wait().await.unwrap();
-    Running::start_at("", &words).read_until("waymark cluster upgrade --finish").await;
+    let expected =
+        if release_has_all_features() { "Ready" } else { "waymark cluster upgrade --finish" };
+    Running::start_at("", &words).read_until(expected).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
