@@ -143,12 +143,16 @@ struct MemoryFile {
     blind: Option<Arc<AtomicBool>>,
 }
 
+/// Appends zeros up to `len`. In an unoptimised build, `resize` would write them one at a time.
+fn grow(content: &mut Vec<u8>, len: usize) {
+    content.extend_from_slice(&vec![0; len.saturating_sub(content.len())]);
+}
+
 impl MemoryFile {
     fn write(&self, offset: u64, data: &[u8]) {
         let from = usize::try_from(offset).expect("a small file");
         let mut content = self.content.lock();
-        let len = content.len().max(from + data.len());
-        content.resize(len, 0);
+        grow(&mut content, from + data.len());
         content[from..from + data.len()].copy_from_slice(data);
     }
 
@@ -193,14 +197,14 @@ impl DiskFile for MemoryFile {
     }
 
     async fn set_len(&self, len: u64) -> io::Result<()> {
-        self.content.lock().resize(usize::try_from(len).expect("a small file"), 0);
+        let (mut content, len) = (self.content.lock(), usize::try_from(len).expect("a small file"));
+        content.truncate(len);
+        grow(&mut content, len);
         Ok(())
     }
 
     async fn allocate(&self, len: u64) -> io::Result<Allocation> {
-        let mut content = self.content.lock();
-        let len = content.len().max(usize::try_from(len).expect("a small file"));
-        content.resize(len, 0);
+        grow(&mut self.content.lock(), usize::try_from(len).expect("a small file"));
         Ok(Allocation::Reserved)
     }
 

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use waymark_node_base::compute::Compute;
 use waymark_node_config::{
-    BrokerSection, BucketSection, ClusterSection, CompactionSection, JournalSection, Size,
-    StoreSection,
+    BrokerSection, BucketSection, ClusterSection, CompactionSection, ConsensusSection,
+    JournalSection, Size, StoreSection,
 };
 use waymark_node_consensus::env::{Clock, Env, Random};
 use waymark_node_consensus::{Consensus, ConsensusOptions, ConsensusParts, NodeInfo, Shard};
@@ -42,6 +42,17 @@ fn cluster() -> ClusterSection {
         replication: 1,
         partitions: 4,
         ..ClusterSection::default()
+    }
+}
+
+/// The tests let hours pass, and a node without peers would spend most of their processor time on
+/// heartbeats that nobody receives.
+fn consensus_settings() -> ConsensusSection {
+    ConsensusSection {
+        heartbeat: Duration::from_secs(2),
+        election_min: Duration::from_secs(5),
+        election_max: Duration::from_secs(9),
+        ..ConsensusSection::default()
     }
 }
 
@@ -287,6 +298,7 @@ impl BrokerFixture {
             ..NodeInfo::default()
         }];
         let mut options = ConsensusOptions { cluster: cluster(), ..ConsensusOptions::default() };
+        options.settings = consensus_settings();
         options.bucket = bucket.clone().map(|(_, settings)| settings).unwrap_or_default();
         let consensus = Consensus::start(node, nodes, options, parts).await;
         let consensus = consensus.expect("a node");
