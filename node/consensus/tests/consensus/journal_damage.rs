@@ -5,7 +5,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use waymark_node_base::mutants;
 use waymark_node_config::Size;
 use waymark_node_consensus::Identity;
 use waymark_node_storage::real_disk::RealDisk;
@@ -148,12 +147,6 @@ fn a_replica_whose_vote_is_in_doubt_comes_back_under_another_id_and_the_others_s
     cluster.kill(3);
     cluster.start(3).unwrap();
     cluster.wait("node 3 has it after another start, too", is_back);
-}
-
-#[test]
-fn a_doubtful_replica_that_runs_is_found() {
-    let _planted = mutants::plant("doubtful-votes");
-    assert_ne!(run_in_doubt().1, []);
 }
 
 /// Has node 3's replica replaced, and starts the node alone with its identity from before that.

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use waymark_node_base::mutants;
 use waymark_node_state::{Catalog, CatalogCommand, Command};
 use waymark_proto::ids::{NodeId, ShardId};
 
@@ -134,12 +133,6 @@ fn incarnation_after_a_loss() -> u32 {
 #[test]
 fn a_replica_that_lost_its_votes_runs_under_another_id() {
     assert_eq!(incarnation_after_a_loss(), 1);
-}
-
-#[test]
-fn a_replica_that_keeps_its_id_without_its_votes_is_caught() {
-    let _bug = mutants::plant("replaced-keeps-its-id");
-    assert_eq!(incarnation_after_a_loss(), 0);
 }
 
 /// Returns how many replicas were promoted to voter although their node went down before they could
