@@ -24,8 +24,7 @@ use waymark_node_storage::shard_store::Store;
 use waymark_node_storage::tables::MemoryTables;
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey, ShardId};
 
-use crate::cluster::{Notes, offset_commit, store_options};
-use crate::stalled_disk::StalledDisk;
+use crate::fixtures::{Notes, StalledDisk, offset_commit, store_options};
 
 const SHARD: ShardId = ShardId(1);
 /// A page holds a few of the entries of these tests.

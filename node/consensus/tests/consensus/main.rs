@@ -1,6 +1,4 @@
-//! Consensus over the real journal, the real store and the real network: openraft's own suite for
-//! log and state machine, then whole nodes in one process, each on a runtime of its own so that it
-//! can be killed at any moment.
+//! The log and the state machine over the real journal and the real store, with openraft's own suite.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on must stop")]
 #![allow(
@@ -10,14 +8,6 @@
 
 mod any_order;
 mod blind_disk;
-mod caching;
-mod cluster;
-mod comparing;
-mod formation;
-mod journal_damage;
+#[path = "../fixtures/mod.rs"]
+mod fixtures;
 mod machine;
-mod recovery;
-mod replacement;
-mod replication;
-mod stalled_disk;
-mod upgrade;

@@ -7,70 +7,26 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use waymark_node_base::compute::Compute;
-use waymark_node_config::{ClusterSection, ConsensusSection, JournalSection, Size, StoreSection};
+use waymark_node_config::{ClusterSection, ConsensusSection, JournalSection, Size};
 use waymark_node_consensus::env::{Env, Random, SystemClock};
 use waymark_node_consensus::{
-    ApplyObserver, Committed, Consensus, ConsensusOptions, ConsensusParts, Leadership, NodeInfo,
-    ProposeError, StartError,
+    Committed, Consensus, ConsensusOptions, ConsensusParts, NodeInfo, ProposeError, StartError,
 };
-use waymark_node_state::command::{CommitOffsets, Committer, OffsetCommit};
-use waymark_node_state::groups::Actor;
-use waymark_node_state::{Command, Effect};
 use waymark_node_storage::journal::{Journal, JournalOptions};
 use waymark_node_storage::real_disk::RealDisk;
 use waymark_node_storage::shard_store::Store;
 use waymark_node_storage::tables::MemoryTables;
-use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
+use waymark_proto::ids::{NodeId, ShardId};
 use waymark_proto::transport::{Purpose, TcpDial, server};
 
-use crate::stalled_disk::StalledDisk;
+use crate::fixtures::{GROUP, Notes, StalledDisk, offset_commit, partition, store_options};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
-pub(crate) const GROUP: &str = "readers";
 /// Added to a node's number to name the folder where its old disk is set aside.
 const ASIDE: u32 = 100;
-
-/// An observer that records its notifications.
-#[derive(Debug, Default)]
-pub(crate) struct Notes {
-    /// Highest applied index per shard.
-    pub(crate) applied: Mutex<BTreeMap<ShardId, u64>>,
-    /// The applied index at which each shard first became ready.
-    pub(crate) first_ready: Mutex<BTreeMap<ShardId, Option<u64>>>,
-}
-
-impl ApplyObserver for Notes {
-    fn applied(&self, shard: ShardId, index: u64, _: &[Effect]) {
-        self.applied.lock().insert(shard, index);
-    }
-    fn leadership(&self, shard: ShardId, now: Leadership) {
-        if now.ready {
-            let applied = self.applied.lock().get(&shard).copied();
-            self.first_ready.lock().entry(shard).or_insert(applied);
-        }
-    }
-}
-
-pub(crate) fn store_options() -> StoreSection {
-    StoreSection {
-        segment_write_bytes: Size::kib(64),
-        segment_write_after: Duration::from_millis(20),
-        segment_sync_bytes: Size::kib(256),
-        refer_bytes: Size(0),
-        min_free_bytes: Size(0),
-        reclaim_interval: Duration::from_secs(300),
-        pending_bytes: Size::mib(16),
-        open_files: 64,
-        index_interval_bytes: Size(4096),
-        scrub_bytes_per_second: Size(0),
-        scrub_interval: Duration::from_secs(1),
-        ..StoreSection::default()
-    }
-}
 
 pub(crate) fn options() -> ConsensusOptions {
     ConsensusOptions {
@@ -333,33 +289,6 @@ impl Cluster {
         let shard = self.nodes.get(&node)?.consensus.shard(shard)?;
         shard.read(|state| state.committed(GROUP, partition(key)).map(|commit| commit.offset))
     }
-}
-
-pub(crate) fn partition(key: i32) -> TopicPartition {
-    TopicPartition { topic: TopicId([5; 16]), partition: PartitionId(key) }
-}
-
-pub(crate) fn offset_commit(key: i32, offset: i64) -> Command {
-    let item = OffsetCommit {
-        at: partition(key),
-        offset,
-        leader_epoch: None,
-        metadata: Some("x".repeat(1000)),
-        expected_offset: None,
-        fencing_epoch: None,
-    };
-    Command::CommitOffsets(CommitOffsets {
-        allows_negative: false,
-        group: GROUP.to_owned(),
-        committer: Committer::Outside { name: String::new(), in_line: false },
-        cause: 0,
-        note: String::new(),
-        actor: Actor::default(),
-        items: vec![item],
-        all_or_nothing: false,
-        commit_seq: 0,
-        commit_time_ms: 1,
-    })
 }
 
 /// Creates a runtime whose threads see the bugs that the test plants.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use waymark_node_consensus::{
-    ConsensusOptions, Identity, NetworkOptions, OfflineNode, Recovery, RecoveryError, VoterState,
+    Identity, NetworkOptions, OfflineNode, Recovery, RecoveryError, VoterState,
 };
 use waymark_node_state::Catalog;
 use waymark_node_storage::journal::{Expected, Journal};
@@ -16,7 +16,8 @@ use waymark_node_storage::tables::MemoryTables;
 use waymark_proto::ids::{NodeId, ShardId};
 use waymark_proto::transport::TcpDial;
 
-use crate::cluster::{Cluster, options, store_options};
+use crate::cluster::{Cluster, options};
+use crate::fixtures::store_options;
 use crate::journal_damage::put_in_doubt;
 
 const SHARD: ShardId = ShardId(1);
@@ -204,19 +205,9 @@ fn what_only_the_lost_replicas_had_is_told_before_it_is_given_up() {
     assert!(lost_up_to > last + 10, "{lost_up_to}, {last}");
 }
 
-/// Five unoptimised nodes on busy cores cannot keep up with the usual heartbeats, and would hold
-/// one election after another.
-fn options_for_five_nodes() -> ConsensusOptions {
-    let mut options = options();
-    options.settings.heartbeat *= 3;
-    options.settings.election_min *= 3;
-    options.settings.election_max *= 3;
-    options
-}
-
 #[test]
 fn a_shard_is_recovered_where_the_newest_of_its_sound_replicas_is() {
-    let mut cluster = Cluster::running(5, options_for_five_nodes());
+    let mut cluster = Cluster::running(5, options());
     cluster.kill(1);
     // Every node has a replica of the catalog.
     cluster.wait("node 2 has an entry that node 1 lacks", |cluster| {
@@ -264,7 +255,7 @@ fn a_shard_that_can_elect_a_leader_is_never_recovered() {
 /// Puts all replicas of a shard in doubt, in a cluster whose catalog keeps its majority. Returns
 /// whether they keep their ids, and so their files.
 fn replicas_in_doubt_stay_for_a_recovery() -> bool {
-    let mut options = options_for_five_nodes();
+    let mut options = options();
     options.cluster.replication = 2;
     for _ in 0..TRIES {
         let mut cluster = Cluster::running(5, options.clone());

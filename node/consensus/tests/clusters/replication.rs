@@ -9,7 +9,8 @@ use waymark_node_config::Size;
 use waymark_node_consensus::ProposeError;
 use waymark_proto::ids::{NodeId, ShardId};
 
-use crate::cluster::{Cluster, PATIENCE, offset_commit, options};
+use crate::cluster::{Cluster, PATIENCE, options};
+use crate::fixtures::offset_commit;
 
 const SHARD: ShardId = ShardId(1);
 

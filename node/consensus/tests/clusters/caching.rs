@@ -6,7 +6,8 @@ use waymark_node_state::command::OffsetCommit;
 use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::ShardId;
 
-use crate::cluster::{Cluster, PATIENCE, offset_commit, options, partition};
+use crate::cluster::{Cluster, PATIENCE, options};
+use crate::fixtures::{offset_commit, partition};
 
 const SHARD: ShardId = ShardId(1);
 
