@@ -38,6 +38,8 @@ struct Item {
     #[serde(alias = "committed", deserialize_with = "Option::deserialize")]
     offset: Option<i64>,
     log_start: Option<i64>,
+    /// Named `latest` by `offsets show`.
+    #[serde(alias = "latest")]
     log_end: Option<i64>,
     #[serde(skip)]
     is_share: bool,
@@ -266,6 +268,14 @@ mod tests {
     fn described(group: &str, offset: i64) -> String {
         let row = serde_json::json!({ "topic": "t", "partition": 0, "committed": offset });
         format!("{:#}\n", serde_json::json!({ "group": group, "partitions": [row] }))
+    }
+
+    #[test]
+    fn the_end_of_the_log_is_read_under_both_of_its_names() {
+        for name in ["log_end", "latest"] {
+            let row = serde_json::json!({ "topic": "t", "partition": 0, "offset": 2, name: 3 });
+            assert_eq!(offsets(&row.to_string(), "g").unwrap()[0].log_end, 3, "{name}");
+        }
     }
 
     #[test]

@@ -143,14 +143,18 @@ async fn check_numbering(
             continue;
         }
         let (old, topic) = (&one.at, shell_word(&at.topic));
+        let bounds = match one.log_end {
+            0 => String::new(),
+            log_end => format!(" from offset {} to {log_end}", one.log_start),
+        };
         return Err(Failure::new(
             Exit::Refused,
             format!(
-                "nothing was moved: the file describes {old} from offset {} to {}, but {at} is another log, from {start} to {end}, \
+                "nothing was moved: the file describes {old}{bounds}, but {at} is another log, from {start} to {end}, \
                  so offset {} may skip unread records. Translate the offsets with group reset --from-file FILE --restored \
                  {topic}=EXPORT; without an export, reset with --topic {topic} --to TIME; if the records have kept their offsets, \
                  add --keep-offsets",
-                one.log_start, one.log_end, one.offset
+                one.offset
             ),
         ));
     }
