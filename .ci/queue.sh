@@ -44,6 +44,9 @@ plan_turn() {
     fi
 }
 
+# is_named_part FILTER: whether the filter stands for a whole part, such as release/, that the command line has named.
+is_named_part() { [[ $1 == */ && " ${parts[*]} " == *" ${1%/} "* ]]; }
+
 # plan_queue FILE
 plan_queue() {
     local changed when filter rest
@@ -54,7 +57,7 @@ plan_queue() {
             always) enqueue 0 "$filter" ;;
             first) enqueue 1 "$filter" ;;
             [1-"$TURNS"]) plan_turn "$when" "$filter" "$rest" "$changed" ;;
-            all) if $runs_all; then enqueue 4 "$filter"; else enqueue 5 "$filter" "$rest"; fi ;;
+            all) if $runs_all || is_named_part "$filter"; then enqueue 4 "$filter"; else enqueue 5 "$filter" "$rest"; fi ;;
             script) enqueue script "$filter" ;;
             never) enqueue 5 "$filter" "$rest" ;;
             *) echo "$1: '$when' is not always, first, all, script, never, or a turn up to $TURNS" >&2 && exit 2 ;;
