@@ -17,8 +17,11 @@ for release in "${releases[@]}"; do
     if [ ! -x "$program" ]; then
         mkdir -p "$folder/$release"
         git archive "$release" | tar -x -C "$folder/$release"
-        cargo build --locked --manifest-path "$folder/$release/Cargo.toml" --target-dir "$folder/$release/target"
-        cp "$folder/$release/target/debug/waymark" "$program"
+        # The load needs an optimised binary. Before there was the profile `cluster`, `dev` built one.
+        profile=dev output=debug
+        if grep --quiet '^\[profile.cluster\]' "$folder/$release/Cargo.toml"; then profile=cluster output=cluster; fi
+        cargo build --locked --profile $profile --manifest-path "$folder/$release/Cargo.toml" --target-dir "$folder/$release/target"
+        cp "$folder/$release/target/$output/waymark" "$program"
         rm -r "${folder:?}/$release"
     fi
     WAYMARK_RELEASED_PROGRAM=$program cargo test --locked --profile cluster --workspace --test e2e -- --nocapture --ignored one_by_one upgrade::
