@@ -1,6 +1,6 @@
 //! Whole nodes in one process, over the real journal, store and network. Each has a runtime of its
-//! own, so that it can be killed at any moment. They run in real time, and without optimisation they
-//! would miss their heartbeats on busy cores.
+//! own, so that it can be killed at any moment. They run in real time, and without optimisation
+//! they would miss their heartbeats on busy cores.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on must stop")]
 

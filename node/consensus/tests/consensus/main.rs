@@ -1,4 +1,5 @@
-//! The log and the state machine over the real journal and the real store, with openraft's own suite.
+//! The log and the state machine over the real journal and the real store. This includes openraft's
+//! own suite.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on must stop")]
 #![allow(
