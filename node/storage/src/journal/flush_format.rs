@@ -179,12 +179,13 @@ mod tests {
             frames in prop::collection::vec(frame(), 1..20), at in any::<prop::sample::Index>(),
         ) {
             let (header, mut bytes) = sealed(&frames);
-            let sector = at.index(bytes.len() / 512) * 512;
             let frames_end = header.frames_at() + header.frames_len as usize;
             let closing = bytes.len() - header.frames_at();
-            bytes[sector..sector + 512].fill(0xa5);
             // Padding is not checksummed, so a sector of only padding may be lost.
-            prop_assume!(sector < frames_end || sector + 512 > closing);
+            let is_checked = |sector: &usize| *sector < frames_end || sector + 512 > closing;
+            let sectors: Vec<usize> = (0..bytes.len()).step_by(512).filter(is_checked).collect();
+            let sector = *at.get(&sectors);
+            bytes[sector..sector + 512].fill(0xa5);
             prop_assert!(Flush::decode(&bytes.into()).is_none());
         }
 
