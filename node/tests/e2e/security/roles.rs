@@ -17,8 +17,6 @@ use super::rights::{GROUP, RECORD, Users, commit, named};
 use super::signing_key::{ISSUER, SigningKey};
 use crate::cluster::{PATIENCE, TOPIC};
 
-/// The time for which a test watches that something does not happen.
-
 fn reading(principal: &str) -> Vec<Acl> {
     [TOPIC, GROUP]
         .into_iter()
