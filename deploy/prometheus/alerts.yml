@@ -356,6 +356,15 @@ groups:
           summary: "group {{ $labels.group }} is {{ $value | humanizeDuration }} behind and does not catch up"
           description: "`waymark group explain` says what happened to it."
 
+      - alert: WaymarkGroupsUnwatched
+        expr: waymark_groups_unwatched > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} exports no series for the partitions of {{ $value }} groups, so their alerts cannot fire"
+          description: "Delete abandoned groups with `waymark group delete --idle-for 7d`, after a --dry-run."
+
       # Without the instance, so that a new coordinator continues the series.
       - record: waymark:group_given_up_records
         expr: max by (group, topic, partition) (waymark_group_given_up_records_total)

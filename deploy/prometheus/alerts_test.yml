@@ -53,6 +53,22 @@ tests:
           - { labels: '{alertname="WaymarkGroupLosesRecordsSoon"}', value: 1 }
           - { labels: '{alertname="WaymarkGroupLostRecords"}', value: 1 }
 
+  - name: abandoned groups fill the page of metrics until they are deleted
+    interval: 1m
+    input_series:
+      - series: 'waymark_groups_unwatched{instance="a"}'
+        values: '0x10 35x30 0x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{ labels: '{alertname="WaymarkGroupsUnwatched"}', value: 1 }]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples: []
+
   - name: a client that speaks TLS tries again and again
     interval: 1m
     input_series:

@@ -164,7 +164,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ),
     ("ListGroupsRequest", "groups/listing.rs", "states pattern page_size page_token"),
     ("DescribeGroupsRequest", "groups/mod.rs", "group_ids"),
-    ("DeleteGroupsRequest", "groups/mod.rs", "group_ids validate_only"),
+    ("DeleteGroupsRequest", "groups/mod.rs", "group_ids validate_only min_idle_ms"),
     ("RemoveMembersRequest", "groups/mod.rs", "group_id member_ids instance_ids all note"),
     ("ResetOffsetsRequest", "groups/reset.rs", "group_id targets dry_run note seen_generation"),
     ("ResetTarget", "groups/reset.rs", "partition topic to offset time_ms shift"),

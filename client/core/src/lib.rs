@@ -39,13 +39,14 @@ pub use admin::{
 };
 pub use admin::{
     Actor, Admin, ClusterDescription, ClusterFeature, ConfigChange, ConfigEntry,
-    DeleteRecordsBefore, Erasure, ExpelCause, GroupDescription, GroupEvent, GroupEventKind,
-    GroupFilter, GroupLag, GroupListing, GroupListings, GroupMember, GroupReset, GroupResetResult,
-    GroupRestore, GroupState, Health, LeaderTransfer, LeadersMoved, MemberPartition, MemberRemoval,
-    MembersToRemove, NewTopic, NodeDescription, NodeProgram, OffsetChange, OffsetChangeKind,
-    OffsetHistory, OffsetResetResult, PartitionCompaction, PartitionDescription, PartitionLag,
-    ReplicaComparison, ReplicaDigest, ResetScope, ResetTo, Revocation, ServerInfo, StateVerdict,
-    TopicConfig, TopicDescription, TopicListing, UpgradeDescription,
+    DeleteRecordsBefore, Erasure, ExpelCause, GroupDescription, GroupDetails, GroupEvent,
+    GroupEventKind, GroupFilter, GroupLag, GroupListing, GroupListings, GroupMember, GroupReset,
+    GroupResetResult, GroupRestore, GroupState, Health, LeaderTransfer, LeadersMoved,
+    MemberPartition, MemberRemoval, MembersToRemove, NewTopic, NodeDescription, NodeProgram,
+    OffsetChange, OffsetChangeKind, OffsetHistory, OffsetResetResult, PartitionCompaction,
+    PartitionDescription, PartitionLag, ReplicaComparison, ReplicaDigest, ResetScope, ResetTo,
+    Revocation, ServerInfo, StateVerdict, TopicConfig, TopicDescription, TopicListing,
+    UpgradeDescription,
 };
 pub use admin::{Allowance, AllowanceChange, AllowanceList, LimitChange, TenantUsage};
 #[cfg(feature = "serde")]

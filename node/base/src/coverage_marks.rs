@@ -33,6 +33,11 @@ pub const STATES: &[&str] = &[
     "dead-leader-noticed",
     "slow-node-noticed",
     "short-runs-written",
+    "group-evicted",
+    "group-loaded",
+    "table-value-refused",
+    "row-file-written",
+    "row-files-merged",
 ];
 
 /// States reached only through journal damage or a disk that loses synced writes. Scripted

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use waymark_macros::async_impl;
 use waymark_node_base::mutants;
 use waymark_node_state::command::{CommitOffsets, LogStartRise};
-use waymark_node_state::groups::Actor;
+use waymark_node_state::groups::{Actor, OffsetsView};
 use waymark_node_state::{Command, CommittedOffset, Feature, Reply, ShardState};
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::batch;
@@ -22,7 +22,7 @@ use super::groups::CommitAttempt;
 use super::logs::{Isolation, Watermarks};
 use super::partition_log::{PartitionLog, Patience};
 use super::read_token::ReadToken;
-use super::refusal::{failure, not_open, refused, unexpected, unproposed, unread};
+use super::refusal::{failure, not_open, read_group, refused, unexpected, unproposed, unread};
 use super::routing::moved_coordinator;
 use super::share::start_offsets;
 use super::{Broker, BrokerCore};
@@ -177,11 +177,12 @@ impl OffsetAdmin for Broker {
             waited_for = &waited_for & &shard.read(pending);
         }
         let with_negative = wanted == WantedOffsets::AllWithNegative;
-        let mut commits: BTreeMap<TopicPartition, GroupCommit> = shard.read(|state| {
-            let all = state.group_commits(group);
+        let commits = read_group(&shard, group, |_, view| {
+            let all = OffsetsView::of(view).commits();
             let asked = all.filter(|(at, it)| is_wanted(at) && (with_negative || it.is_position()));
             asked.map(|(at, stored)| (at, group_commit(at, Some(stored)))).collect()
         });
+        let mut commits: BTreeMap<TopicPartition, GroupCommit> = commits.await?;
         for (at, ..) in waited_for {
             commits.entry(at).or_insert_with(|| group_commit(at, None)).is_pending = true;
         }
@@ -219,7 +220,7 @@ impl BrokerCore {
         deadline: Instant,
     ) -> Result<Commits, Failure> {
         let shard = self.coordinating(&commit.group)?;
-        self.allowances.admit_commit(&shard, &commit)?;
+        self.allowances.admit_commit(&shard, &commit).await?;
         commit.commit_time_ms = self.env.clock.now_ms();
         commit.allows_negative &= self.is_active(Feature::KafkaCompatibility);
         let done = shard.propose(Command::CommitOffsets(commit), deadline).await;

@@ -2,7 +2,10 @@
 
 use waymark_node_base::mutants;
 use waymark_node_consensus::ProposeError;
+use waymark_node_consensus::Shard;
 use waymark_node_state::Refusal;
+use waymark_node_state::ShardState;
+use waymark_node_state::groups::GroupView;
 use waymark_node_state::transactions::TransactionRefusal;
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -153,6 +156,18 @@ pub(super) fn unproposed(error: &ProposeError) -> Failure {
 /// internal error, which would terminate the reader.
 pub(super) fn unread(error: &StoreError) -> Failure {
     failure(FailureCode::RangeDamaged, error.to_string())
+}
+
+/// Reads any group of a shard, whether it is in memory or not.
+pub(super) async fn read_group<T>(
+    shard: &Shard,
+    name: &str,
+    look: impl FnOnce(&ShardState, Option<GroupView<'_>>) -> T,
+) -> Result<T, Failure> {
+    shard.read_group(name, look).await.map_err(|error| {
+        let message = format!("the coordinator cannot read the group from its disk yet: {error}");
+        failure(FailureCode::CoordinatorLoading, message)
+    })
 }
 
 /// Returns the failure for an offset outside a ready leader's log.

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use waymark_node_consensus::Shard;
 use waymark_node_state::catalog::TopicPhase;
+use waymark_node_state::groups::OffsetsView;
 use waymark_node_state::{Catalog, Command, Hold, Refusal, Reply};
 use waymark_proto::ids::{PartitionId, ShardId, TopicId, TopicPartition};
 
@@ -130,7 +131,7 @@ impl BrokerCore {
 
     /// Sends the changed floors of the groups that this node coordinates.
     async fn raise_holds(&self) {
-        let floors = self.floors();
+        let floors = self.floors().await;
         self.holds.retain_groups(&floors.keys().cloned().collect());
         let now = Instant::now();
         let mut all = Changes::default();
@@ -179,18 +180,21 @@ impl BrokerCore {
 
     /// Returns the target floors of the groups coordinated here: the committed offset, or 0 for a
     /// partition without one.
-    fn floors(&self) -> BTreeMap<String, Floors> {
+    async fn floors(&self) -> BTreeMap<String, Floors> {
         let mut floors = BTreeMap::new();
         for (group, mut partitions) in self.catalog(held_by_group).unwrap_or_default() {
             let Some((shard, term)) = self.coordinated(&group) else { continue };
-            shard.read(|state| {
-                for (at, committed) in state.group_offsets(&group) {
+            let read = shard.read_group(&group, |_, view| {
+                for (at, committed) in OffsetsView::of(view).positions() {
                     if let Some(floor) = partitions.get_mut(&at) {
                         *floor = committed.offset;
                     }
                 }
             });
-            floors.insert(group, Floors { term, partitions });
+            // A group that cannot be read keeps the floors that it has.
+            if read.await.is_ok() {
+                floors.insert(group, Floors { term, partitions });
+            }
         }
         floors
     }

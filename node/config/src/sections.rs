@@ -173,6 +173,13 @@ section! {
         /// Distance between two entries of a segment's index. A read scans at most this many bytes
         /// to find its offset. Before a partition's two newest segments, it is at least 256 KiB.
         index_interval_bytes: Size = Size::kib(4), between(Size::kib(1), Size::mib(1));
+        /// Memory for the groups of each shard that have no members. Beyond it, each checkpoint
+        /// evicts those that have been idle longest. They keep a small summary in memory, and are
+        /// loaded from the offsets table when a request needs them.
+        group_cache_bytes: Size = Size::mib(8), between(Size(0), Size::gib(16));
+        /// Size at which the groups that have changed move from a shard's checkpoint file, which
+        /// every checkpoint rewrites, to an immutable row file.
+        row_file_bytes: Size = Size::kib(256), between(Size(0), Size::mib(16));
         /// Free disk space below which this node counts as full, until a sixteenth more is free. A
         /// leader accepts records only while a majority of the replicas is not full. The reserve is
         /// for offset commits, groups, the catalog, journal files, and the checkpoint that

@@ -18,7 +18,8 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant};
 use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::groups::coordinator::{
-    GroupDescription, GroupPhase, GroupSummary, MemberState, RebalancePhase, RebalanceView,
+    GroupDescription, GroupPhase, GroupQuery, GroupSummary, MemberState, RebalancePhase,
+    RebalanceView,
 };
 use waymark_node_broker::limits;
 use waymark_node_budget::Repeats;
@@ -88,7 +89,7 @@ impl KafkaService {
             return ListGroupsResponse::default()
                 .with_error_code(code_of(&failure, Family::Groups));
         }
-        let all = self.groups().led().into_iter();
+        let all = self.groups().led(GroupQuery::ALL).await.into_iter();
         let listed = all.map(|group| {
             let (kind, state) = match is_classic(&group) {
                 _ if group.is_share => (SHARE, state_of_kip_848(group.phase)),

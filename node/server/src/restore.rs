@@ -17,16 +17,17 @@ use waymark_proto::ids::NodeId;
 use super::options;
 use super::tls::Tls;
 
-/// Plans the restore of the configured node. Touches no file.
+/// Plans the restore of the configured node. Changes no file.
 ///
 /// # Errors
-/// If this program does not understand the backup.
-pub fn plan_restore(
+/// If this program does not understand the backup, or `files` cannot be read.
+pub async fn plan_restore(
     config: &Config,
     backup: &Backup,
+    files: &dyn Disk,
     choices: &RestoreOptions,
 ) -> Result<RestorePlan, RestoreError> {
-    RestorePlan::new(backup, NodeId(config.node.id), options::nodes(config), choices)
+    RestorePlan::new(backup, files, NodeId(config.node.id), options::nodes(config), choices).await
 }
 
 /// Writes the node's data directory from a backup that has been checked. Copies the objects of its

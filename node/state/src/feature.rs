@@ -69,11 +69,13 @@ pub enum Feature {
     Standby,
     /// Partitions move between shards (S39).
     PartitionMoves,
+    /// Checkpoints store groups packed and incrementally, and idle groups leave memory (S40).
+    OffsetsTable,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 30] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -103,6 +105,7 @@ impl Feature {
         Self::SchemaContracts,
         Self::Standby,
         Self::PartitionMoves,
+        Self::OffsetsTable,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -138,6 +141,7 @@ impl Feature {
             Self::SchemaContracts => "schema-contracts",
             Self::Standby => "standby",
             Self::PartitionMoves => "partition-moves",
+            Self::OffsetsTable => "offsets-table",
         }
     }
 
@@ -193,6 +197,9 @@ impl Feature {
             Self::Standby => "a second cluster may take over, with queues, schemas and rights",
             Self::PartitionMoves => {
                 "topics spread over new nodes, and partitions can be reassigned"
+            }
+            Self::OffsetsTable => {
+                "checkpoints write only the groups that changed, and idle groups leave memory"
             }
         }
     }

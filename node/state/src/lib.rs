@@ -80,7 +80,7 @@ pub use producer_status::ProducerStatus;
 pub use reply::{Effect, Receipt, Refusal, Reply, Row, StampedBatch};
 pub use retention_holds::Hold;
 pub use rows::RowError;
-pub use shard::{AppliedOutcome, EntryAt, LaterEntry, ShardState};
+pub use shard::{AppliedOutcome, EntryAt, LaterEntry, NotApplied, NotLoaded, ShardState};
 
 /// Bytes that a segment frame adds to a batch; `state` counts them to decide where a segment rolls
 /// (S8).

@@ -46,6 +46,7 @@ impl Command {
                 return Some(Feature::Compaction);
             }
             Self::ForgetTransactionalIds { .. } => return Some(Feature::SelectiveIdExpiry),
+            Self::ForgetTopicInSome { .. } => return Some(Feature::OffsetsTable),
             Self::SkipLostValues { .. } => return Some(Feature::RecoveryRaisesCounters),
             Self::PartitionMove(_)
             | Self::Transaction(TransactionEntry::Coordinator(CoordinatorEntry {

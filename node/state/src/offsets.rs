@@ -49,11 +49,13 @@ impl CommittedOffset {
     }
 }
 
-/// The committed offsets of all groups of a shard. Groups without offsets have no entry.
+/// The committed offsets of one group. Boxed, because most places in a small map's nodes are empty.
+pub(crate) type OffsetMap = BTreeMap<TopicPartition, Box<CommittedOffset>>;
+
+/// The committed offsets of a shard's loaded groups. Groups without offsets have no entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Offsets {
-    /// Boxed, because most places in a small map's nodes are empty.
-    pub(crate) groups: BTreeMap<String, BTreeMap<TopicPartition, Box<CommittedOffset>>>,
+    pub(crate) groups: BTreeMap<String, OffsetMap>,
     /// Rows changed since the last drain.
     pub(crate) dirty: BTreeMap<String, BTreeSet<TopicPartition>>,
     pub(crate) pending: PendingOffsets,

@@ -1,12 +1,14 @@
 //! The complete state of one shard, which changes only by applying entries. Dispatches each command
 //! to the module that owns the affected state. Never fails: any entry content gets a verdict (S17).
 
+mod loading;
 mod queries;
 mod recovery;
 
 use bytes::Bytes;
 use waymark_proto::ids::{PartitionId, ReplicaId, ShardId, TopicId, TopicPartition};
 
+pub use self::loading::NotLoaded;
 use super::catalog::Catalog;
 use super::codec::DecodeError;
 use super::command::{CatalogCommand, Command, LogStartRise, Produce, ProduceItem};
@@ -61,6 +63,17 @@ pub struct LaterEntry {
     pub reason: DecodeError,
 }
 
+/// Why an entry was not applied. The state has not changed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NotApplied {
+    /// Nothing after this entry may be applied either.
+    #[error(transparent)]
+    Later(#[from] LaterEntry),
+    /// The caller must load these groups, and try again.
+    #[error("the entry changes {} groups that are not loaded", .0.len())]
+    NotLoaded(Vec<NotLoaded>),
+}
+
 /// The state of one shard. Equal logs give equal states.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardState {
@@ -93,8 +106,17 @@ impl ShardState {
         }
     }
 
-    /// Applies one command. Total: no content makes it fail (S17).
+    /// Applies one command to a state that has no evicted groups. No content makes it fail (S17).
+    /// A replica calls [`Self::apply_encoded`], which tells it the groups to load.
     pub fn apply(&mut self, at: EntryAt, command: Command) -> AppliedOutcome {
+        if !self.missing_groups(&command).is_empty() {
+            let refusal = Refusal::Misplaced("the entry's groups must be loaded first");
+            return AppliedOutcome { reply: Reply::Refused(refusal), effects: Vec::new() };
+        }
+        self.apply_loaded(at, command)
+    }
+
+    fn apply_loaded(&mut self, at: EntryAt, command: Command) -> AppliedOutcome {
         let mut effects = self.count_leader(at);
         let reply = self.change(at, command, &mut effects);
         self.shares.follow(&effects);
@@ -110,21 +132,24 @@ impl ShardState {
     /// bytes are refused, and their entry still counts as applied.
     ///
     /// # Errors
-    /// When a later program wrote the entry: nothing has changed, and nothing after it may be
-    /// applied.
+    /// When a later program wrote the entry, or it needs groups that are not loaded.
     pub fn apply_encoded(
         &mut self,
         at: EntryAt,
         command: Bytes,
         known: Features,
-    ) -> Result<AppliedOutcome, LaterEntry> {
-        let later = |reason| Err(LaterEntry { index: at.index, reason });
+    ) -> Result<AppliedOutcome, NotApplied> {
+        let later = |reason| Err(LaterEntry { index: at.index, reason }.into());
         let payload = command.clone();
         match Command::decode(command) {
             Ok(decoded) => match decoded.needs().without(known).iter().next() {
                 Some(feature) => later(UnknownFeature(feature.name().to_owned()).into()),
                 None => {
-                    let mut applied = self.apply(at, decoded);
+                    let missing = self.missing_groups(&decoded);
+                    if !missing.is_empty() {
+                        return Err(NotApplied::NotLoaded(missing));
+                    }
+                    let mut applied = self.apply_loaded(at, decoded);
                     for effect in &mut applied.effects {
                         if let Effect::Append(batch) | Effect::Copied(batch) = effect {
                             batch.find_in(&payload);
@@ -210,6 +235,10 @@ impl ShardState {
             }
             Command::SkipLostValues { skipped } => self.skip_lost_values(skipped, effects),
             Command::ForgetTopic { topic } => self.forget_topic(at, topic),
+            Command::ForgetTopicInSome { topic, groups } => {
+                self.deleted.record(topic, at.index);
+                Reply::OffsetsDeleted(self.groups.forget_topic_in_some(topic, groups))
+            }
             Command::Catalog(command) => self.change_catalog(at, command, effects),
         }
     }

@@ -218,7 +218,7 @@ impl ShardState {
     /// an earlier owner may still move its offset.
     #[must_use]
     pub fn is_withheld(&self, group: &str, at: TopicPartition) -> bool {
-        self.group(group).is_some_and(|it| it.withholds(group, at, &self.groups.offsets))
+        self.active_group(group).is_some_and(|it| it.withholds(group, at, &self.groups.offsets))
     }
 }
 

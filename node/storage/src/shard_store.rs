@@ -18,7 +18,7 @@ use super::disk::Disk;
 use super::raft_record::LogId;
 use super::scrubber::scrub_all;
 pub use super::segment::{
-    PullHold, Rebuild, Rebuilt, ReplicaStore, SegmentKey, SegmentScan, StoredBatches,
+    PullHold, Rebuild, Rebuilt, ReplicaStore, SegmentKey, SegmentScan, StoredBatches, is_row_file,
 };
 use super::segment::{Reclaimer, StoreContext, WritePass};
 use super::segment_writer::{OpenReplicas, behind_apply, reclaim_all};
@@ -124,6 +124,10 @@ pub struct StoreStats {
     pub reclaimed_bytes: Counter,
     /// Bytes of segments that were read from journal files because the tail cache lacked them.
     pub uncached_bytes: Counter,
+    /// Groups that were decoded because an entry or a request needed them.
+    pub loaded_groups: Counter,
+    /// Those of them that the tables did not have intact, and that were read from a checkpoint.
+    pub table_misses: Counter,
 }
 
 /// Segments, tables and checkpoints of all replicas of a node.
@@ -215,13 +219,13 @@ impl Store {
         self.eraser.lock().await.erase(&replicas).await?;
         self.context.check_all_links(&replicas).await
     }
-    /// Allows references to journal files once they are `active` in the cluster and `recorded` in
-    /// this disk's identity, so that an older program refuses the disk instead of taking holes for
-    /// damage (S8).
+    /// Allows references to journal files and packed rows once they are `active` in the cluster and
+    /// `recorded` in this disk's identity, so that an older program refuses the disk instead of
+    /// taking them for damage (S8).
     pub fn follow_features(&self, active: Features, recorded: Features) {
-        let feature = Feature::JournalReferences;
-        let may_refer = active.contains(feature) && recorded.contains(feature);
-        self.context.may_refer.store(may_refer, Ordering::Relaxed);
+        let is_allowed = |feature| active.intersection(recorded).contains(feature);
+        self.context.may_refer.store(is_allowed(Feature::JournalReferences), Ordering::Relaxed);
+        self.context.may_pack_groups.store(is_allowed(Feature::OffsetsTable), Ordering::Relaxed);
     }
     /// Returns why the file system cannot hold references, if they are configured and it cannot.
     #[must_use]

@@ -27,7 +27,7 @@ const SETTINGS: &str = "[consensus]\ncheckpoint_bytes = \"1 MiB\"\ncheckpoint_in
 
 /// The release that already has every feature of this build. An upgrade from it has nothing to
 /// finish. Set this to `None` when you add a feature.
-const RELEASE_WITH_ALL_FEATURES: Option<&str> = Some("0.5.0");
+const RELEASE_WITH_ALL_FEATURES: Option<&str> = None;
 
 fn release_has_all_features() -> bool {
     let output = std::process::Command::new(Program::Released.path()).arg("--version").output();

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_node_broker::groups::coordinator::{
     Actor, Assigned, Assigner, Assignor, ClassicJoin, ClassicSync, EventsPage, GroupCoordinator,
-    GroupDescription, GroupLag, GroupPhase, GroupSummary, JoinedGeneration, Limits,
+    GroupDescription, GroupLag, GroupPhase, GroupQuery, GroupSummary, JoinedGeneration, Limits,
     MemberAssignment, MemberId, MemberUpdate, OffsetHistory, PartitionReset, PastOffset, Reason,
     ResetOutcome, ResetRequest,
 };
@@ -105,6 +105,7 @@ impl FakeGroups {
             assignor: Assignor::Sticky,
             protocol: None,
             rebalance: None,
+            idle_ms: None,
             awaits_members: false,
             coordinator: self.node,
         }
@@ -158,8 +159,10 @@ impl GroupCoordinator for FakeGroups {
         self.contents.lock().sessions += if begins { 1 } else { -1 };
     }
 
-    fn led(&self) -> Vec<GroupSummary> {
-        vec![self.summary(&format!("group-{}", self.node.0))]
+    async fn led(&self, query: GroupQuery<'_>) -> Vec<GroupSummary> {
+        let own = self.summary(&format!("group-{}", self.node.0));
+        let is_listed = Some(&*own.group) > query.after && (query.is_wanted)(&own);
+        is_listed.then_some(own).into_iter().collect()
     }
 
     async fn describe(&self, group: &str, _: Instant) -> Result<GroupDescription, Failure> {

@@ -32,7 +32,7 @@ const fn drawn(of: &'static str, key: &'static str, values: Values) -> Drawn {
 }
 
 /// Node settings, common to all nodes of a run.
-pub const NODE: [Drawn; 55] = [
+pub const NODE: [Drawn; 57] = [
     drawn("node", "broker.entries_in_flight", Within("1 to 8")),
     drawn("node", "broker.entry_bytes", OneOf(&["16 KiB", "64 KiB"])),
     // Longer than any clock skew, so that offsets of active groups never expire.
@@ -77,11 +77,13 @@ pub const NODE: [Drawn; 55] = [
     drawn("node", "network.reconnect_min", OneOf(&["50 ms", "5 ms"])),
     drawn("node", "store.index_interval_bytes", OneOf(&["1 KiB", "16 KiB"])),
     drawn("node", "store.critical_free_bytes", OneOf(&["4 MiB"])),
+    drawn("node", "store.group_cache_bytes", OneOf(&["0 B", "0 B", "16 KiB", "8 MiB"])),
     drawn("node", "store.open_files", OneOf(&["16"])),
     drawn("node", "store.pending_bytes", OneOf(&["1 MiB"])),
     drawn("node", "store.min_free_bytes", OneOf(&["16 MiB"])),
     drawn("node", "store.reclaim_interval", OneOf(&["500 ms"])),
     drawn("node", "store.refer_bytes", OneOf(&["0 B", "512 B"])),
+    drawn("node", "store.row_file_bytes", OneOf(&["0 B", "2 KiB", "256 KiB", "256 KiB"])),
     drawn("node", "store.scrub_bytes_per_second", OneOf(&["64 MiB"])),
     drawn("node", "store.scrub_interval", Within("200 ms to 2 s")),
     drawn("node", "store.segment_sync_bytes", OneOf(&["64 KiB", "1 MiB"])),

@@ -86,8 +86,8 @@ pub use explain::{
     Cause, Explanation, Facts, Finding, Moved, Pending, Phase, PhaseName, Round, Severity, Trigger,
 };
 pub use groups::{
-    Actor, ClientProtocol, ExpelCause, GroupDescription, GroupEvent, GroupEventKind, GroupFilter,
-    GroupLag, GroupListing, GroupListings, GroupMember, GroupProtocols, GroupRefusal,
+    Actor, ClientProtocol, ExpelCause, GroupDescription, GroupDetails, GroupEvent, GroupEventKind,
+    GroupFilter, GroupLag, GroupListing, GroupListings, GroupMember, GroupProtocols, GroupRefusal,
     GroupRefusalKind, GroupReset, GroupResetResult, GroupRestore, GroupState, MemberPartition,
     MemberRemoval, MembersToRemove, OffsetChange, OffsetChangeKind, OffsetHistory,
     OffsetResetResult, PartitionLag, ResetScope, ResetTo, Revocation,
@@ -144,10 +144,9 @@ use crate::retry::{Repeat, RetryDecision, decide};
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
 /// use waymark_client::NewTopic;
 /// let admin = client.admin();
-/// admin.create_topic(NewTopic::new("orders").partitions(3).config("retention.ms", "86400000")).await?;
-/// for topic in admin.list_topics().await? {
-///     println!("{} has {} partitions", topic.name, topic.partitions);
-/// }
+/// admin.create_topic(NewTopic::new("orders").partitions(3).config("retention.ms",
+/// "86400000")).await?; for topic in admin.list_topics().await? {     println!("{} has {}
+/// partitions", topic.name, topic.partitions); }
 /// # Ok(())
 /// # }
 /// ```

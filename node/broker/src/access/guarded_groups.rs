@@ -14,8 +14,8 @@ use super::denial::denied_type;
 use super::guard::Guard;
 use crate::groups::coordinator::{
     Actor, Assigner, ClassicJoin, ClassicSync, EventsPage, GroupCoordinator, GroupDescription,
-    GroupLag, GroupRefusalKind, GroupSummary, JoinedGeneration, MemberAssignment, MemberId,
-    MemberUpdate, OffsetHistory, PartitionReset, PastOffset, ResetOutcome, ResetRequest,
+    GroupLag, GroupQuery, GroupRefusalKind, GroupSummary, JoinedGeneration, MemberAssignment,
+    MemberId, MemberUpdate, OffsetHistory, PartitionReset, PastOffset, ResetOutcome, ResetRequest,
 };
 
 /// The offsets that were taken out of a request, by their positions in it.
@@ -153,8 +153,9 @@ impl GroupCoordinator for Guard {
         self.parts().groups.connected(group, member, begins);
     }
 
-    fn led(&self) -> Vec<GroupSummary> {
-        self.parts().groups.led().into_iter().filter(|it| self.may_list(&it.group)).collect()
+    async fn led(&self, query: GroupQuery<'_>) -> Vec<GroupSummary> {
+        let is_wanted = &|it: &GroupSummary| (query.is_wanted)(it) && self.may_list(&it.group);
+        self.parts().groups.led(GroupQuery { is_wanted, ..query }).await
     }
 
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure> {

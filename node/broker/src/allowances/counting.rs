@@ -1,23 +1,25 @@
 //! Counts what teams use in one replica, and says what an offset and a member count for.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 
 use waymark_node_consensus::Shard;
 use waymark_node_state::access::{
     ANONYMOUS, ResourceType, SharedResource, Team, is_audit_topic_id,
 };
-use waymark_node_state::groups::MemberProtocol;
+use waymark_node_state::groups::{FREE_METADATA_BYTES, GroupSummary, MemberProtocol};
 use waymark_node_state::schemas::{SchemaRegistry, schema_bytes, subject_bytes, version_bytes};
 use waymark_node_state::{Catalog, ShardState};
 use waymark_proto::ids::TopicId;
 
 use super::teams::KnownTeams;
+use crate::groups::summaries::SummaryCursor;
 
 pub(super) type UseCounts = BTreeMap<(Team, SharedResource), u64>;
 
 /// Short metadata is included, so that a team without room can go on committing it.
 pub(super) fn offset_bytes(metadata: Option<&str>) -> u64 {
-    128 + metadata.map_or(0, str::len).max(128) as u64
+    128 + metadata.map_or(0, str::len).max(FREE_METADATA_BYTES) as u64
 }
 
 /// Returns what a member counts for besides its assignment. A short subscription is included.
@@ -61,23 +63,34 @@ impl ReplicaCounter<'_> {
         }
     }
 
-    pub(super) fn groups(&mut self) {
-        let state = self.state;
-        for (name, group) in state.groups() {
-            let team = self.teams.of_group(name, Some(group), ANONYMOUS);
-            if team.is_none() {
-                continue;
-            }
-            let offsets = state.group_commits(name);
-            let offsets = offsets.map(|(_, stored)| offset_bytes(stored.metadata.as_deref()));
-            let members = group.members.values().map(|member| {
-                member_bytes(&member.subscription.names, &member.classic.protocols)
-                    + member.classic.assignment.len() as u64
-            });
-            self.add(team.clone(), SharedResource::OffsetBytes, offsets.sum());
-            self.add(team.clone(), SharedResource::MemberBytes, members.sum());
-            self.add(team, SharedResource::Groups, 1);
+    /// Counts the groups of a replica, without loading any.
+    pub(super) async fn groups(teams: &KnownTeams, shard: &Shard) -> UseCounts {
+        let mut counts = UseCounts::new();
+        let count = |state: &ShardState, name: &str, summary: &GroupSummary| {
+            let mut counter = ReplicaCounter { teams, state, counts: std::mem::take(&mut counts) };
+            counter.group(name, summary);
+            counts = counter.counts;
+            ControlFlow::Continue(())
+        };
+        SummaryCursor::new(shard, None).visit(count).await;
+        counts
+    }
+
+    fn group(&mut self, name: &str, summary: &GroupSummary) {
+        let team = self.teams.of(name, &summary.traits.creator);
+        if team.is_none() {
+            return;
         }
+        let offsets =
+            u64::from(summary.commits) * offset_bytes(None) + summary.excess_metadata_bytes;
+        let active = summary.is_pinned.then(|| self.state.active_group(name)).flatten();
+        let members = active.into_iter().flat_map(|group| group.members.values()).map(|member| {
+            member_bytes(&member.subscription.names, &member.classic.protocols)
+                + member.classic.assignment.len() as u64
+        });
+        self.add(team.clone(), SharedResource::OffsetBytes, offsets);
+        self.add(team.clone(), SharedResource::MemberBytes, members.sum());
+        self.add(team, SharedResource::Groups, 1);
     }
 
     pub(super) fn transactional_ids(&mut self) {
@@ -96,7 +109,7 @@ impl ReplicaCounter<'_> {
             self.add(team, SharedResource::TransactionEntries, entries as u64);
         }
         for (name, count) in state.pending_offset_counts() {
-            let team = self.teams.of_group(name, state.group(name), ANONYMOUS);
+            let team = self.teams.of_group(state, name, ANONYMOUS);
             self.add(team, SharedResource::PendingOffsets, count as u64);
         }
     }

@@ -2,27 +2,25 @@
 //! of a team without room go on.
 
 use waymark_node_consensus::Shard;
-use waymark_node_state::ShardState;
 use waymark_node_state::access::SharedResource::{Groups, MemberBytes, OffsetBytes};
 use waymark_node_state::command::{CommitOffsets, OffsetCommit};
-use waymark_node_state::groups::{Actor, Group, GroupChange, GroupEntry, RebalanceStep};
+use waymark_node_state::groups::{
+    Actor, Group, GroupChange, GroupEntry, OffsetsView, RebalanceStep,
+};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
 use super::counting::{member_bytes, offset_bytes};
 use super::{Addition, Allowances};
+use crate::refusal::read_group;
 
 fn with_metadata(item: &OffsetCommit) -> (TopicPartition, Option<&str>) {
     (item.at, item.metadata.as_deref())
 }
 
-fn offset_growth<'a>(
-    state: &ShardState,
-    group: &str,
-    offsets: impl Iterator<Item = (TopicPartition, Option<&'a str>)>,
-) -> u64 {
-    let each = offsets.map(|(at, metadata)| {
-        let stored = state.stored_commit(group, at);
+fn offset_growth(stored: OffsetsView<'_>, offsets: Vec<(TopicPartition, Option<&str>)>) -> u64 {
+    let each = offsets.into_iter().map(|(at, metadata)| {
+        let stored = stored.commit(at);
         let before = stored.map_or(0, |stored| offset_bytes(stored.metadata.as_deref()));
         offset_bytes(metadata).saturating_sub(before)
     });
@@ -62,27 +60,27 @@ fn member_growth(group: Option<&Group>, change: &GroupChange) -> u64 {
 
 impl Allowances {
     /// Admits offsets with their metadata, and their group if that is new.
-    pub(crate) fn admit_offsets<'a>(
+    pub(crate) async fn admit_offsets(
         &self,
         shard: &Shard,
         name: &str,
         actor: &Actor,
-        offsets: impl Iterator<Item = (TopicPartition, Option<&'a str>)>,
+        offsets: Vec<(TopicPartition, Option<&str>)>,
     ) -> Result<(), Failure> {
         let Some(teams) = self.teams() else { return Ok(()) };
-        let found = shard.read(|state| {
-            let group = state.group(name);
-            let team = teams.of_group(name, group, actor.principal())?;
-            let bytes = offset_growth(state, name, offsets);
-            Some((team, [(Groups, u64::from(group.is_none())), (OffsetBytes, bytes)]))
+        let team = shard.read(|state| teams.of_group(state, name, actor.principal()));
+        let Some(team) = team else { return Ok(()) };
+        let amounts = read_group(shard, name, |_, view| {
+            let bytes = offset_growth(OffsetsView::of(view), offsets);
+            [(Groups, u64::from(view.is_none())), (OffsetBytes, bytes)]
         });
-        let Some((team, amounts)) = found else { return Ok(()) };
+        let amounts = Box::pin(amounts).await?;
         // Kafka's consumers report this code to the application, and go on.
         let code = FailureCode::MetadataTooLarge;
         self.admit(&teams, &Addition { team, shard: shard.id(), amounts: &amounts, code })
     }
 
-    pub(crate) fn admit_commit(
+    pub(crate) async fn admit_commit(
         &self,
         shard: &Shard,
         commit: &CommitOffsets,
@@ -91,11 +89,12 @@ impl Allowances {
             shard,
             &commit.group,
             &commit.actor,
-            commit.items.iter().map(with_metadata),
+            commit.items.iter().map(with_metadata).collect(),
         )
+        .await
     }
 
-    pub(crate) fn admit_group_change(
+    pub(crate) async fn admit_group_change(
         &self,
         shard: &Shard,
         entry: &GroupEntry,
@@ -106,17 +105,18 @@ impl Allowances {
             | GroupChange::ResetInPlace(reset)
             | GroupChange::ResetShare(reset) => {
                 let set = reset.items.iter().filter(|(_, to)| to.is_some());
-                self.admit_offsets(shard, group, actor, set.map(|(at, _)| (*at, None)))
+                let set = set.map(|(at, _)| (*at, None)).collect();
+                self.admit_offsets(shard, group, actor, set).await
             }
             // A refusal holds the hand-off up, so only long metadata gets one.
             GroupChange::Release(release) | GroupChange::Leave { release, .. } => {
                 let all = release.offsets.iter().map(with_metadata);
-                let mut long =
-                    all.filter(|(_, text)| offset_bytes(*text) > offset_bytes(None)).peekable();
-                if long.peek().is_none() {
+                let long: Vec<_> =
+                    all.filter(|(_, text)| offset_bytes(*text) > offset_bytes(None)).collect();
+                if long.is_empty() {
                     return Ok(());
                 }
-                self.admit_offsets(shard, group, actor, long)
+                self.admit_offsets(shard, group, actor, long).await
             }
             _ => self.admit_members(shard, entry),
         }
@@ -125,10 +125,10 @@ impl Allowances {
     fn admit_members(&self, shard: &Shard, entry: &GroupEntry) -> Result<(), Failure> {
         let Some(teams) = self.teams() else { return Ok(()) };
         let found = shard.read(|state| {
-            let group = state.group(&entry.group);
-            let team = teams.of_group(&entry.group, group, entry.actor.principal())?;
+            let group = state.active_group(&entry.group);
+            let team = teams.of_group(state, &entry.group, entry.actor.principal())?;
             let bytes = member_growth(group, &entry.change);
-            let groups = u64::from(group.is_none() && bytes > 0);
+            let groups = u64::from(!state.has_group(&entry.group) && bytes > 0);
             // A new group needs room for an offset: those of a share group pass no other check.
             let offsets = groups * offset_bytes(None);
             Some((team, [(Groups, groups), (OffsetBytes, offsets), (MemberBytes, bytes)]))

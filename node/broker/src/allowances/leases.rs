@@ -42,7 +42,7 @@ impl TeamLease {
         *self = core.allowances.lease(SharedResource::UnfinishedRecords, |teams| {
             teams.of_name(group).or_else(|| {
                 let shard = core.consensus.shard(core.group_shard(group).ok()?)?;
-                shard.read(|state| teams.of_group(group, state.group(group), ANONYMOUS))
+                shard.read(|state| teams.of_group(state, group, ANONYMOUS))
             })
         });
     }

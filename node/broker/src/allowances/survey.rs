@@ -86,13 +86,14 @@ async fn count_replicas(core: &BrokerCore, teams: &KnownTeams) -> Result<UseCoun
     let mut of_node = UseCounts::new();
     for shard in shards {
         let since_ms = core.env.clock.now_ms().saturating_sub(LEAST_IDLE_MS);
+        let of_groups = ReplicaCounter::groups(teams, &shard).await;
         let mut counts = ReplicaCounter::run(teams, &shard, |counter| {
-            counter.groups();
             counter.transactional_ids();
             counter.open_transactions();
             counter.partitions(&shard, &topics, since_ms);
             counter.catalog(&topics);
         });
+        counts.extend(of_groups);
         counts.extend(core.allowances.count_producers_of_users(&shard, since_ms));
         merge(&mut of_node, &counts);
         core.allowances.counted.lock().insert(shard.id(), counts);

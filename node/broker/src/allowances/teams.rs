@@ -7,8 +7,7 @@ use waymark_node_state::access::{
     ANONYMOUS, AllowanceSettings, SharedResource, Team, TenantLimits,
 };
 use waymark_node_state::catalog::TopicEntry;
-use waymark_node_state::groups::{Actor, Group};
-use waymark_node_state::{Catalog, Feature};
+use waymark_node_state::{Catalog, Feature, ShardState};
 
 use super::resources::{default_amount, has_user};
 use crate::BrokerOptions;
@@ -23,13 +22,6 @@ pub(super) struct KnownTeams {
     limits: TenantLimits,
     settings: BTreeMap<Team, AllowanceSettings>,
     defaults: BTreeMap<SharedResource, u64>,
-}
-
-/// Returns the first user in a group's history, which has usually created it.
-fn author(group: &Group) -> &str {
-    let committers = group.ledger.iter().take(1).map(|(_, fact)| &*fact.actor);
-    let mut principals = group.events.actors().chain(committers).map(Actor::principal);
-    principals.find(|principal| *principal != ANONYMOUS).unwrap_or(ANONYMOUS)
 }
 
 impl KnownTeams {
@@ -82,12 +74,12 @@ impl KnownTeams {
     }
 
     /// Like [`Self::of`], for a group. A new one belongs to its caller.
-    pub(super) fn of_group(&self, name: &str, group: Option<&Group>, caller: &str) -> Option<Team> {
+    pub(super) fn of_group(&self, state: &ShardState, name: &str, caller: &str) -> Option<Team> {
         // Users sort last. Without any, no commit needs to read its group's history.
         if !self.settings.keys().next_back()?.is_user() {
             return self.of_name(name);
         }
-        self.of_name(name).or_else(|| self.of_user(group.map_or(caller, author)))
+        self.of_name(name).or_else(|| self.of_user(state.group_creator(name).unwrap_or(caller)))
     }
 
     fn settings_of(&self, team: &Team) -> Option<&AllowanceSettings> {

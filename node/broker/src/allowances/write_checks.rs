@@ -95,19 +95,18 @@ impl Allowances {
     }
 
     /// Admits the offsets of a transaction, as pending and as committed ones.
-    pub(crate) fn admit_pending(
+    pub(crate) async fn admit_pending(
         &self,
         shard: &Shard,
         commit: &CommitOffsets,
     ) -> Result<(), Failure> {
         let Some(teams) = self.teams() else { return Ok(()) };
         let name = &commit.group;
-        let team =
-            shard.read(|state| teams.of_group(name, state.group(name), commit.actor.principal()));
+        let team = shard.read(|state| teams.of_group(state, name, commit.actor.principal()));
         let Some(team) = team else { return Ok(()) };
         let amounts = &[(PendingOffsets, commit.items.len() as u64)];
         let addition = Addition { team, shard: shard.id(), amounts, code: Overloaded };
         self.admit_or_recount(&teams, &addition, shard, |counter| counter.open_transactions())?;
-        self.admit_commit(shard, commit)
+        self.admit_commit(shard, commit).await
     }
 }

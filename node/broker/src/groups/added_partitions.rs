@@ -19,10 +19,10 @@ pub(super) type TopicSizes = BTreeMap<TopicId, i32>;
 /// partition from the first without an offset counts as added, so that no record is skipped.
 pub(super) fn first_sizes(state: &ShardState, group: &str) -> TopicSizes {
     let mut sizes = TopicSizes::new();
-    let Some(share) = state.group(group).and_then(|group| group.share.as_ref()) else {
+    let Some(share) = state.active_group(group).and_then(|group| group.share.as_ref()) else {
         return sizes;
     };
-    for (at, _) in state.group_offsets(group) {
+    for (at, _) in state.active_offsets(group).positions() {
         let size = sizes.entry(at.topic).or_default();
         *size += i32::from(at.partition.0 == *size);
     }
@@ -67,7 +67,7 @@ impl SizeUpdate {
             _ => return None,
         };
         let unnoted = shard.read(|state| {
-            let noted = &state.group(group)?.share.as_ref()?.first_partitions;
+            let noted = &state.active_group(group)?.share.as_ref()?.first_partitions;
             let mut sizes = first_sizes(state, group);
             sizes.retain(|topic, _| !noted.contains_key(topic));
             Some(sizes)
@@ -96,7 +96,7 @@ impl SizeUpdate {
 
     /// Returns the entry, given the state after the change; `None` for a consumer group.
     pub(super) fn entry(self, state: &ShardState, name: &str, time_ms: i64) -> Option<Command> {
-        let known = state.group(name).filter(|group| group.is_share())?;
+        let known = state.active_group(name).filter(|group| group.is_share())?;
         let group = name.to_owned();
         Some(match self {
             Self::Note(sizes) => Command::Share(ShareEntry::TopicSizes { group, sizes }),

@@ -16,13 +16,13 @@ pub(super) fn assigned(
     member: &str,
 ) -> Vec<Assigned> {
     let limit = group.members.get(member).map_or(0, |owner| owner.limits.drain_ms);
+    let offsets = state.active_offsets(name);
     let held = group.held_by(member).filter(|(at, _)| !state.is_withheld(name, *at));
     let shared = group.is_share().then(|| group.share_assignment(member)).into_iter().flatten();
     let all = held.map(|(at, holding)| (at, Some(holding))).chain(shared.map(|at| (at, None)));
     let all = all.map(|(at, holding)| {
         let fencing_epoch = holding.map_or(0, |holding| group.fencing_epoch(holding));
-        let committed =
-            state.committed(name, at).map(|commit| (commit.offset, commit.leader_epoch));
+        let committed = offsets.position(at).map(|commit| (commit.offset, commit.leader_epoch));
         let revoke = holding.and_then(|holding| holding.revoke.as_ref());
         let revoked = revoke.map(|revoke| Revoked {
             left_ms: limit.max(0),

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use waymark_node_state::groups::{Actor, Group, MemberId, RebalancePhase};
+use waymark_node_state::groups::{
+    Actor, ClientAssigned, Group, GroupProtocol, MemberId, RebalancePhase,
+};
 
 /// Who assigns the partitions if a member joins a group now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,9 +37,16 @@ pub struct RebalanceView {
 
 impl RebalanceView {
     pub(super) fn of(group: &Group) -> Option<Self> {
-        group.client_assigned.as_ref().map(|state| Self {
+        Self::new(group.client_assigned.as_ref(), group.protocol.as_ref())
+    }
+
+    pub(super) fn new(
+        state: Option<&ClientAssigned>,
+        protocol: Option<&GroupProtocol>,
+    ) -> Option<Self> {
+        state.map(|state| Self {
             protocol_type: state.protocol_type.clone(),
-            protocol: group.chosen_protocol().to_owned(),
+            protocol: protocol.map(|protocol| protocol.assignor.clone()).unwrap_or_default(),
             phase: state.phase,
             generation: state.generation,
             leader: state.leader.clone(),

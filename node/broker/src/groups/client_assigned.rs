@@ -36,7 +36,7 @@ struct WaitingMember<'a> {
 impl BrokerCore {
     pub(super) fn assigner(&self, name: &str) -> Result<Assigner, Failure> {
         let live = self.coordinating(name)?.read(|state| {
-            let group = state.group(name).filter(|group| !group.members.is_empty())?;
+            let group = state.active_group(name).filter(|group| !group.members.is_empty())?;
             Some(group.client_assigned.is_some())
         });
         Ok(match live {
@@ -124,7 +124,7 @@ impl BrokerCore {
             let shard = self.coordinating(who.group)?;
             self.confirm_lately(&shard, Instant::now() + PROPOSAL_TIME).await?;
             let found = shard.read(|state| {
-                let group = state.group(who.group).ok_or(Refusal::UnknownMember)?;
+                let group = state.active_group(who.group).ok_or(Refusal::UnknownMember)?;
                 let member = &group.members[group.check_member(who.id, who.instance)?];
                 answer(group, group.client_assigned.as_ref().ok_or(Refusal::UnknownMember)?, member)
             });

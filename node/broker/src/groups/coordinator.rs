@@ -21,7 +21,7 @@ use waymark_proto::ids::{NodeId, TopicPartition};
 pub use super::classic_calls::{
     Assigner, ClassicSync, GenerationMember, JoinedGeneration, RebalanceView, SentShare,
 };
-pub use super::progress::{GroupLag, GroupPhase, PartitionLag};
+pub use super::progress::{GroupLag, GroupPhase, LagCoverage, PartitionLag};
 pub use super::refused_commits::{GroupRefusal, GroupRefusalKind};
 
 /// The protocol that a member speaks.
@@ -131,6 +131,23 @@ pub struct MemberAssignment {
     pub must_rejoin: bool,
 }
 
+/// Selects the groups of a list.
+#[derive(Clone, Copy)]
+#[allow(missing_debug_implementations, reason = "a closure has no `Debug`")]
+pub struct GroupQuery<'a> {
+    /// Only groups whose names follow this one.
+    pub after: Option<&'a str>,
+    /// Only groups that pass this test.
+    pub is_wanted: &'a (dyn Fn(&GroupSummary) -> bool + Sync),
+    /// Only the first so many of those.
+    pub limit: usize,
+}
+
+impl GroupQuery<'_> {
+    /// Selects all groups.
+    pub const ALL: Self = Self { after: None, is_wanted: &|_| true, limit: usize::MAX };
+}
+
 /// An entry in a list of groups.
 #[derive(Debug, Clone)]
 pub struct GroupSummary {
@@ -146,6 +163,8 @@ pub struct GroupSummary {
     pub members: usize,
     /// The number of partitions with a committed offset.
     pub committed: usize,
+    /// How long it has had neither a member nor a commit, ms; `None` while it has members.
+    pub idle_ms: Option<i64>,
     /// The group's assignor.
     pub assignor: Assignor,
     /// How its Kafka members joined, if it has or last had any.
@@ -291,8 +310,8 @@ pub trait GroupCoordinator: Send + Sync + Debug + 'static {
     /// Records that a member's session was opened (`true`) or closed.
     fn connected(&self, group: &str, member: &str, begins: bool);
 
-    /// Lists the groups that this node coordinates.
-    fn led(&self) -> Vec<GroupSummary>;
+    /// Lists groups that this node coordinates, in the order of their names.
+    async fn led(&self, query: GroupQuery<'_>) -> Vec<GroupSummary>;
 
     /// Describes a group. Linearizable.
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure>;
@@ -330,7 +349,7 @@ pub trait GroupCoordinator: Send + Sync + Debug + 'static {
     /// Measures the lag of groups, in request order.
     async fn lags(&self, groups: &[String], deadline: Instant) -> Vec<Result<GroupLag, Failure>>;
 
-    /// Returns the last measured lag of the groups that this node coordinates.
+    /// Returns the last measured lag of the watched groups that this node coordinates.
     fn last_lags(&self) -> Vec<GroupLag>;
 
     /// Returns at most `limit` events of the group, starting at number `from`.

@@ -1,14 +1,16 @@
 //! Groups as operators see them: lists, members, events, the ledger, and the changes that only
 //! operators make. Owns nothing.
 
+use std::ops::ControlFlow;
+
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_macros::async_impl;
 use waymark_node_consensus::Shard;
 use waymark_node_state::groups::{
-    Actor, ChangeKind, ClassicJoin, ExpelCause, Group, GroupChange, GroupReset, Member, MemberId,
-    PastOffset,
+    Actor, ChangeKind, ClassicJoin, ExpelCause, Group, GroupChange, GroupReset,
+    GroupSummary as StoredSummary, GroupTraits, GroupView, Member, MemberId, PastOffset,
 };
 use waymark_node_state::{Feature, Refusal, ShardState};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -17,12 +19,14 @@ use waymark_proto::ids::TopicPartition;
 use super::assigned::{assigned, count_down};
 use super::coordinator::{
     Assigner, ClassicSync, ClientProtocol, EventsPage, GroupCoordinator, GroupDescription,
-    GroupLag, GroupPhase, GroupSummary, JoinedGeneration, MemberAssignment, MemberState,
-    MemberUpdate, OffsetHistory, PartitionReset, RebalanceView, ResetOutcome, ResetRequest,
+    GroupLag, GroupPhase, GroupQuery, GroupSummary, JoinedGeneration, MemberAssignment,
+    MemberState, MemberUpdate, OffsetHistory, PartitionReset, RebalanceView, ResetOutcome,
+    ResetRequest,
 };
 use super::liveness::{GroupLiveness, millis};
+use super::summaries::SummaryCursor;
 use super::{eager, refusals};
-use crate::refusal::{failure, refused};
+use crate::refusal::{failure, read_group, refused};
 use crate::share::start_offsets;
 use crate::{Broker, BrokerCore};
 
@@ -44,7 +48,7 @@ impl GroupCoordinator for Broker {
     fn join_must_wait(&self, group: &str, member: &str) -> bool {
         let Ok(shard) = self.core.coordinating(group) else { return false };
         shard.read(|state| {
-            state.group(group).is_some_and(|group| group.awaits_partitions(member))
+            state.active_group(group).is_some_and(|group| group.awaits_partitions(member))
                 || eager::is_rebalancing(&self.core, state, group)
         })
     }
@@ -84,25 +88,34 @@ impl GroupCoordinator for Broker {
         }
     }
 
-    fn led(&self) -> Vec<GroupSummary> {
-        let summaries = |shard: Shard| {
-            let coordinator = self.core.coordinator_of(&shard);
-            shard.read(|state| {
-                let each = state.groups().map(|(name, group)| GroupSummary {
-                    coordinator,
-                    ..self.core.summary(state, name, group)
-                });
-                each.collect::<Vec<_>>()
-            })
-        };
-        let mut all: Vec<GroupSummary> = self.core.listed_shards().flat_map(summaries).collect();
+    async fn led(&self, query: GroupQuery<'_>) -> Vec<GroupSummary> {
+        let mut all = Vec::new();
+        for shard in self.core.listed_shards().collect::<Vec<_>>() {
+            let (coordinator, before) = (self.core.coordinator_of(&shard), all.len());
+            let (mut cursor, mut slice) = (SummaryCursor::new(&shard, query.after), Vec::new());
+            while all.len() - before < query.limit {
+                let list = |state: &ShardState, name: &str, stored: &StoredSummary| {
+                    slice.push(GroupSummary {
+                        coordinator,
+                        ..self.core.summary(state, name, stored)
+                    });
+                    ControlFlow::Continue(())
+                };
+                if !cursor.next_slice(list).await {
+                    break;
+                }
+                // The test may read the catalog, so it must not run under the shard's lock.
+                all.extend(slice.drain(..).filter(query.is_wanted));
+            }
+        }
         all.sort_by(|a, b| a.group.cmp(&b.group));
+        all.truncate(query.limit);
         all
     }
 
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure> {
         let shard = self.core.fresh(group, deadline).await?;
-        self.core.described(&shard, group)
+        self.core.described(&shard, group).await
     }
 
     async fn delete(&self, group: &str, actor: Actor, deadline: Instant) -> Result<(), Failure> {
@@ -139,7 +152,8 @@ impl GroupCoordinator for Broker {
             true => Err(Refusal::MembersAssign),
             false => group.check_unmoved(seen),
         };
-        let checked = shard.read(|state| state.group(group).map(check));
+        let checked =
+            read_group(&shard, group, |_, view| view.map(|view| check(view.group))).await?;
         checked.unwrap_or(Ok(())).map_err(|refusal| refused(&refusal))?;
         let back: Vec<(TopicPartition, i64)> =
             moves.iter().filter_map(|reset| Some((reset.at, reset.to?))).collect();
@@ -156,7 +170,8 @@ impl GroupCoordinator for Broker {
         let reset = reset_change(&self.core, &shard, group, reset);
         let reset = self.core.change_group(&shard, group, actor, reset, deadline);
         let changed = start_offsets::change(&self.core, &shard, group, deadline, reset).await?;
-        let members = shard.read(|state| state.group(group).map_or(0, |group| group.members.len()));
+        let members =
+            shard.read(|state| state.active_group(group).map_or(0, |group| group.members.len()));
         Ok(ResetOutcome { generation: changed.generation, before: changed.before, after, members })
     }
 
@@ -167,8 +182,8 @@ impl GroupCoordinator for Broker {
         deadline: Instant,
     ) -> Result<Vec<(TopicPartition, PastOffset)>, Failure> {
         let shard = self.core.fresh(group, deadline).await?;
-        let plan = shard.read(|state| Some(state.group(group)?.undo_plan(at_ms)));
-        plan.ok_or_else(|| refused(&Refusal::NoGroup))
+        let plan = read_group(&shard, group, |_, view| Some(view?.group.undo_plan(at_ms)));
+        plan.await?.ok_or_else(|| refused(&Refusal::NoGroup))
     }
 
     async fn lags(&self, groups: &[String], deadline: Instant) -> Vec<Result<GroupLag, Failure>> {
@@ -187,12 +202,12 @@ impl GroupCoordinator for Broker {
         deadline: Instant,
     ) -> Result<EventsPage, Failure> {
         let shard = self.core.fresh(group, deadline).await?;
-        let events = shard.read(|state| {
-            let all = state.group(group)?.events.iter();
+        let events = read_group(&shard, group, |_, view| {
+            let all = view?.group.events.iter();
             let wanted = all.filter(|(number, _)| *number >= from).take(limit);
             Some(wanted.map(|(number, event)| (number, event.clone())).collect())
         });
-        events.ok_or_else(|| refused(&Refusal::NoGroup))
+        events.await?.ok_or_else(|| refused(&Refusal::NoGroup))
     }
 
     async fn history(
@@ -203,12 +218,11 @@ impl GroupCoordinator for Broker {
         deadline: Instant,
     ) -> Result<OffsetHistory, Failure> {
         let shard = self.core.fresh(group, deadline).await?;
-        let history = shard.read(|state| {
-            let ledger = &state.group(group)?.ledger;
-            let page = ledger.page(from, limit).into_iter();
-            Some((page.map(|(at, fact)| (at, fact.clone())).collect(), ledger.exact_since_ms()))
+        let history = read_group(&shard, group, |_, view| {
+            let ledger = &view?.group.ledger;
+            Some((ledger.page(from, limit), ledger.exact_since_ms()))
         });
-        history.ok_or_else(|| refused(&Refusal::NoGroup))
+        history.await?.ok_or_else(|| refused(&Refusal::NoGroup))
     }
 }
 
@@ -220,18 +234,23 @@ impl BrokerCore {
         Ok(shard)
     }
 
-    fn summary(&self, state: &ShardState, name: &str, group: &Group) -> GroupSummary {
+    fn summary(&self, state: &ShardState, name: &str, stored: &StoredSummary) -> GroupSummary {
+        let active = stored.is_pinned.then(|| state.active_group(name)).flatten();
+        let GroupTraits { assignor, protocol, client_assigned, .. } = &*stored.traits;
+        let idle_since_ms = stored.idle_since_ms();
         GroupSummary {
             group: name.to_owned(),
-            phase: phase(group),
-            is_share: group.is_share(),
-            generation: group.generation,
-            members: group.members.len(),
-            committed: state.group_offsets(name).count(),
-            assignor: group.assignor,
-            protocol: group.protocol.clone(),
-            rebalance: RebalanceView::of(group),
-            awaits_members: eager::is_rebalancing(self, state, name),
+            phase: active.map_or(GroupPhase::Empty, phase),
+            is_share: active.is_some_and(Group::is_share),
+            generation: stored.generation,
+            members: active.map_or(0, |group| group.members.len()),
+            committed: stored.positions as usize,
+            idle_ms: idle_since_ms
+                .map(|since| self.env.clock.now_ms().saturating_sub(since).max(0)),
+            assignor: *assignor,
+            protocol: protocol.clone(),
+            rebalance: RebalanceView::new(client_assigned.as_ref(), protocol.as_ref()),
+            awaits_members: active.is_some() && eager::is_rebalancing(self, state, name),
             coordinator: self.node,
         }
     }
@@ -251,9 +270,9 @@ impl BrokerCore {
         }
     }
 
-    fn described(&self, shard: &Shard, name: &str) -> Result<GroupDescription, Failure> {
-        let mut described = shard.read(|state| {
-            let group = state.group(name).ok_or_else(no_group)?;
+    async fn described(&self, shard: &Shard, name: &str) -> Result<GroupDescription, Failure> {
+        let described = read_group(shard, name, |state, view| {
+            let (GroupView { group, .. }, stored) = view.zip(state.group_summary(name))?;
             let member = |(id, member): (&MemberId, &Member)| MemberState {
                 member: id.to_string(),
                 instance: member.instance.clone().unwrap_or_default(),
@@ -273,8 +292,8 @@ impl BrokerCore {
             let unowned = group
                 .subscribed_partitions()
                 .filter(|at| !group.is_share() && !group.holdings.contains_key(at));
-            Ok(GroupDescription {
-                summary: self.summary(state, name, group),
+            Some(GroupDescription {
+                summary: self.summary(state, name, &stored),
                 members: group.members.iter().map(member).collect(),
                 created_ms: group.created_ms,
                 empty_since_ms: group.empty_since_ms,
@@ -282,7 +301,8 @@ impl BrokerCore {
                 unowned: unowned.collect(),
                 refusals: Vec::new(),
             })
-        })?;
+        });
+        let mut described = described.await?.ok_or_else(no_group)?;
         described.refusals = refusals::unreadable_topics(self, &described);
         let present = self.coordination.present.lock();
         if let Some(group) = present.get(&shard.id()).and_then(|groups| groups.get(name)) {
@@ -300,7 +320,7 @@ fn reset_change(core: &BrokerCore, shard: &Shard, group: &str, reset: GroupReset
         let mut configs = catalog.group_configs().get(group).into_iter().flatten();
         configs.any(|(key, _)| key.starts_with("share.") || key.starts_with("errors."))
     });
-    if has_share_settings == Ok(true) && shard.read(|state| state.group(group).is_none()) {
+    if has_share_settings == Ok(true) && shard.read(|state| !state.has_group(group)) {
         GroupChange::ResetShare(reset)
     } else if core.is_active(Feature::ResetKeepsHandOff) {
         GroupChange::ResetInPlace(reset)

@@ -30,7 +30,7 @@ impl JoinSignal {
         shard.read(|state| {
             let mut present = core.coordination.present.lock();
             let heard = present.get_mut(&shard.id()).and_then(|groups| groups.get_mut(name));
-            let Some((group, heard)) = state.group(name).zip(heard) else { return false };
+            let Some((group, heard)) = state.active_group(name).zip(heard) else { return false };
             let Some(joins) = heard.get_mut(member).map(|known| &mut known.joins) else {
                 return false;
             };
@@ -66,7 +66,7 @@ impl JoinSignal {
 
 /// Returns whether a group has only eager members, and is not settled.
 pub(super) fn is_rebalancing(core: &BrokerCore, state: &ShardState, name: &str) -> bool {
-    let Some(group) = state.group(name) else { return false };
+    let Some(group) = state.active_group(name) else { return false };
     let present = core.coordination.present.lock();
     let heard = present.get(&state.shard()).and_then(|groups| groups.get(name));
     heard.is_some_and(|heard| is_settled(state, name, group, heard) == Some(false))

@@ -120,7 +120,7 @@ impl BrokerCore {
         }
         let due = shard.read(|state| {
             let mut present = self.coordination.present.lock();
-            due_in(present.entry(shard.id()).or_default(), state.groups(), now)
+            due_in(present.entry(shard.id()).or_default(), state.active_groups(), now)
         });
         for (name, Due { expelled, overdue, phase_since }) in due {
             if !expelled.is_empty() {

@@ -7,30 +7,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::task::yield_now;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use waymark_node_consensus::{Shard, ShareCounts, ShareStatus};
-use waymark_node_state::Feature;
-use waymark_node_state::groups::Group;
+use waymark_node_state::groups::{Group, GroupView};
 use waymark_node_state::share::ShareKey;
+use waymark_node_state::{Feature, ShardState};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
 use super::added_partitions::{first_sizes, present_sizes};
-use super::progress::{GroupLag, PartitionLag};
-use crate::BrokerCore;
+use super::progress::{GroupLag, LagCoverage, PartitionLag};
 use crate::cluster::Position;
+use crate::refusal::read_group;
 use crate::share::start_offsets;
+use crate::{Broker, BrokerCore};
 
 /// A rate is measured over at least this long.
 const RATE_OVER: Duration = Duration::from_secs(5);
-/// The base interval between measurements of all groups for the metrics.
-const INTERVAL: Duration = Duration::from_secs(5);
-/// Added to the interval for each group, so that the load stays bounded with very many groups.
-const INTERVAL_PER_GROUP: Duration = Duration::from_millis(5);
-const ANSWER_TIME: Duration = Duration::from_secs(2);
-/// Measuring a group takes several times the memory of its result, and holds up other tasks.
-const GROUPS_AT_ONCE: usize = 500;
 /// A warning is logged when retention will remove a group's unread records within this time, ms. It
 /// is rearmed once the time left has doubled. The value is long enough to act on, and short
 /// compared with most retentions. A group that keeps up with a topic of shorter retention is still
@@ -39,7 +32,7 @@ const WARN_WITHIN_MS: i64 = 3_600_000;
 
 /// Two samples of a partition's lag, from which the catch-up rate is computed.
 #[derive(Debug, Clone, Copy)]
-struct Samples {
+pub(super) struct Samples {
     older: (Instant, i64),
     newer: (Instant, i64),
 }
@@ -68,14 +61,32 @@ impl Samples {
 #[derive(Debug, Default)]
 pub(super) struct Measured {
     /// Sorted by partition. A small map would take three times the memory.
-    samples: BTreeMap<String, Vec<(TopicPartition, Samples)>>,
-    /// The latest measurement of each group, for the metrics.
+    pub(super) samples: BTreeMap<String, Vec<(TopicPartition, Samples)>>,
+    /// The latest measurement of each watched group, for the metrics.
     pub(super) last: BTreeMap<String, GroupLag>,
+    /// The unread records of some other groups; `None` if a leader did not respond.
+    pub(super) totals: BTreeMap<String, Option<i64>>,
+    pub(super) coverage: LagCoverage,
     /// The group partitions whose imminent record loss has already been logged.
-    warned: BTreeSet<(String, TopicPartition)>,
+    pub(super) warned: BTreeSet<(String, TopicPartition)>,
 }
 
 impl Measured {
+    /// Warns once of each partition in which a group is about to lose records.
+    pub(super) fn warn_of_losses(&mut self, core: &BrokerCore, lag: &GroupLag) {
+        for (at, left_ms) in self.new_warnings(lag) {
+            let topic = core.topic_name(at.topic).unwrap_or_default();
+            let partition = at.partition.0;
+            tracing::warn!(
+                group = lag.group,
+                topic,
+                partition,
+                left_ms,
+                "retention is about to remove records that the group has not read"
+            );
+        }
+    }
+
     /// Returns the partitions that will soon lose unread records and have had no warning yet.
     fn new_warnings(&mut self, lag: &GroupLag) -> Vec<(TopicPartition, i64)> {
         let mut warnings = Vec::new();
@@ -98,56 +109,19 @@ impl Measured {
     }
 }
 
-/// Periodically measures all groups, for the metrics and the catch-up rates.
-pub(crate) async fn measure(core: &BrokerCore) {
-    loop {
-        let names = |shard: Shard| {
-            shard.read(|state| state.groups().map(|(name, _)| name.to_owned()).collect::<Vec<_>>())
-        };
-        let names: Vec<String> = core.led_shards().flat_map(names).collect();
-        let mut known = BTreeSet::new();
-        for (number, part) in names.chunks(GROUPS_AT_ONCE).enumerate() {
-            if number > 0 {
-                yield_now().await;
-            }
-            let lags = core.lags(part, Instant::now() + ANSWER_TIME).await;
-            for (name, lag) in part.iter().zip(lags) {
-                let Ok(lag) = lag else { continue };
-                known.insert(name);
-                keep(core, lag);
-            }
-        }
-        {
-            let mut measured = core.coordination.measured.lock();
-            measured.last.retain(|name, _| known.contains(name));
-            measured.samples.retain(|name, _| known.contains(name));
-            measured.warned.retain(|(name, _)| known.contains(name));
-        }
-        let groups = u32::try_from(names.len()).unwrap_or(u32::MAX);
-        sleep(INTERVAL + INTERVAL_PER_GROUP.saturating_mul(groups)).await;
+impl Broker {
+    /// Returns how many groups are missing from the last lags, and the unread records of those of
+    /// them that have been measured.
+    #[must_use]
+    pub fn unwatched_lags(&self) -> (LagCoverage, Vec<(String, i64)>) {
+        let measured = self.core.coordination.measured.lock();
+        let known = measured.totals.iter().filter_map(|(name, lag)| Some((name.clone(), (*lag)?)));
+        (measured.coverage, known.collect())
     }
-}
-
-/// Replaces a group's measurement, and warns of the records that it is about to lose.
-fn keep(core: &BrokerCore, mut lag: GroupLag) {
-    let mut measured = core.coordination.measured.lock();
-    for (at, left_ms) in measured.new_warnings(&lag) {
-        let topic = core.topic_name(at.topic).unwrap_or_default();
-        let partition = at.partition.0;
-        tracing::warn!(
-            group = lag.group,
-            topic,
-            partition,
-            left_ms,
-            "retention is about to remove records that the group has not read"
-        );
-    }
-    lag.partitions.shrink_to_fit();
-    measured.last.insert(lag.group.clone(), lag);
 }
 
 impl BrokerCore {
-    /// Shows the latest measurement of each group that this node coordinates.
+    /// Shows the latest measurement of each watched group.
     pub(crate) fn visit_last_lags(&self, visit: impl FnMut(&GroupLag)) {
         self.coordination.measured.lock().last.values().for_each(visit);
     }
@@ -175,8 +149,10 @@ impl BrokerCore {
         names: &[String],
         deadline: Instant,
     ) -> Vec<Result<GroupLag, Failure>> {
-        let mut known: Vec<Result<GroupLag, Failure>> =
-            names.iter().map(|name| self.unmeasured(name)).collect();
+        let mut known = Vec::with_capacity(names.len());
+        for name in names {
+            known.push(self.unmeasured(name).await);
+        }
         Box::pin(measure_shares(self, &mut known, deadline)).await;
         let asked: Vec<(TopicPartition, i64)> = known
             .iter()
@@ -210,37 +186,16 @@ impl BrokerCore {
 
     /// Returns the part of the lag that needs no leader: committed offsets and owners, for every
     /// partition of the group's topics.
-    fn unmeasured(&self, name: &str) -> Result<GroupLag, Failure> {
-        let shard = self.coordinating(name)?;
-        let topics: BTreeSet<_> = shard.read(|state| {
-            let subscribed = state.group(name).into_iter().flat_map(Group::subscribed_partitions);
-            state
-                .group_commits(name)
-                .map(|(at, _)| at)
-                .chain(subscribed)
-                .map(|at| at.topic)
-                .collect()
-        });
-        let sizes = present_sizes(self, topics.into_iter());
-        shard.read(|state| {
-            let group = state.group(name).ok_or_else(super::describe::no_group)?;
-            let mut locations: BTreeMap<TopicPartition, Option<i64>> =
-                state.group_offsets(name).map(|(at, commit)| (at, Some(commit.offset))).collect();
-            let in_catalog = sizes.into_iter().flat_map(|(topic, size)| {
-                (0..size)
-                    .map(move |number| TopicPartition { topic, partition: PartitionId(number) })
-            });
+    async fn unmeasured(&self, name: &str) -> Result<GroupLag, Failure> {
+        let read = |state: &ShardState, view: Option<GroupView<'_>>| {
+            let GroupView { group, offsets } = view?;
             // The group may know partitions that the local catalog lacks.
             let shared = group.subscribed_partitions().take_while(|_| group.is_share());
-            let first_sizes = first_sizes(state, name);
-            for at in in_catalog.chain(group.holdings.keys().copied()).chain(shared) {
-                // A share group's start in an added partition is certain before it is stored.
-                let is_added =
-                    first_sizes.get(&at.topic).is_some_and(|size| at.partition.0 >= *size);
-                locations.entry(at).or_insert(is_added.then_some(0));
-            }
-            let each = locations.into_iter().map(|(at, committed)| lag_of(group, at, committed));
-            Ok(GroupLag {
+            let known = group.holdings.keys().copied().chain(shared).map(|at| (at, None));
+            let committed = offsets.positions().map(|(at, commit)| (at, Some(commit.offset)));
+            let partitions: BTreeMap<_, _> = known.chain(committed).collect();
+            let each = partitions.into_iter().map(|(at, committed)| lag_of(group, at, committed));
+            let lag = GroupLag {
                 group: name.to_owned(),
                 phase: super::describe::phase(group),
                 is_share: group.is_share(),
@@ -249,8 +204,29 @@ impl BrokerCore {
                 partitions: each.collect(),
                 hidden_partitions: 0,
                 measured_ms: 0,
-            })
-        })
+            };
+            let read = offsets.commits().map(|(at, _)| at).chain(group.subscribed_partitions());
+            Some((lag, read.map(|at| at.topic).collect::<BTreeSet<_>>(), first_sizes(state, name)))
+        };
+        let found = read_group(&self.coordinating(name)?, name, read).await?;
+        let (mut lag, topics, first_sizes) = found.ok_or_else(super::describe::no_group)?;
+        let known = lag.partitions.len();
+        for (topic, size) in present_sizes(self, topics.into_iter()) {
+            for at in
+                (0..size).map(|number| TopicPartition { topic, partition: PartitionId(number) })
+            {
+                if lag.partitions[..known].binary_search_by_key(&at, |known| known.at).is_err() {
+                    lag.partitions.push(PartitionLag { at, ..PartitionLag::default() });
+                }
+            }
+        }
+        lag.partitions.sort_by_key(|partition| partition.at);
+        for PartitionLag { at, committed, .. } in &mut lag.partitions {
+            // A share group's start in an added partition is certain before it is stored.
+            let is_added = first_sizes.get(&at.topic).is_some_and(|size| at.partition.0 >= *size);
+            *committed = committed.or(is_added.then_some(0));
+        }
+        Ok(lag)
     }
 }
 

@@ -18,6 +18,8 @@
 //! | `token_roles` | the roles of the members' tokens |
 //! | `offset_expiration` | offsets of groups without members |
 //! | `lag`, `progress` | how far groups are behind |
+//! | `watched` | whose lag is measured for the metrics |
+//! | `summaries` | reading very many groups without delaying entries |
 //! | `topics` | resolving names and patterns |
 //! | `describe` | groups, their history and their members, as operators see them |
 
@@ -39,20 +41,22 @@ mod refusals;
 mod refused_commits;
 mod repeated_calls;
 mod session;
+pub(crate) mod summaries;
 mod token_roles;
 mod topic_changes;
 mod topics;
+mod watched;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use added_partitions::SizeUpdate;
 pub(super) use expulsion::run;
-pub(super) use lag::measure;
 use liveness::Present;
 use parking_lot::Mutex;
 pub(super) use refusals::CommitAttempt;
 use tokio::time::Instant;
+pub(super) use watched::measure;
 use waymark_node_base::refusal_log::RefusalLog;
 use waymark_node_consensus::Shard;
 use waymark_node_state::groups::{Actor, Changed, GroupChange, GroupEntry};
@@ -127,7 +131,7 @@ impl BrokerCore {
         let size_update = SizeUpdate::prepare(self, shard, group, &mut change);
         let expulsions = crate::share::expulsions(shard, group, &change);
         let entry = GroupEntry { group: group.to_owned(), time_ms, actor, change };
-        self.allowances.admit_group_change(shard, &entry)?;
+        self.allowances.admit_group_change(shard, &entry).await?;
         let done = shard.propose(Command::Group(entry), deadline).await;
         match done.map_err(|error| super::routing::moved_coordinator(self.unwritten(&error)))?.reply
         {

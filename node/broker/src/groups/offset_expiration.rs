@@ -1,15 +1,20 @@
 //! Expires the offsets of empty groups, if a retention is set. The expiry is announced first, then
 //! the offsets are removed, and finally the group.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use waymark_node_consensus::Shard;
-use waymark_node_state::groups::{Group, GroupChange};
+use waymark_node_state::ShardState;
+use waymark_node_state::groups::{GroupChange, GroupSummary};
 
+use super::summaries::SummaryCursor;
 use crate::BrokerCore;
 
 /// An expiry is announced at least this long before, or a quarter of the retention if that is less.
 const LONGEST_NOTICE: Duration = Duration::from_secs(24 * 3600);
+/// One check takes at most so many steps, because the timeouts of the shard's members wait for it.
+const MOST_STEPS: usize = 256;
 
 impl BrokerCore {
     /// Announces and expires the offsets of empty groups, and later deletes the groups. Expiry is
@@ -25,14 +30,12 @@ impl BrokerCore {
             keep_ms: super::liveness::millis(retention),
             notice_ms: super::liveness::millis(LONGEST_NOTICE.min(retention / 4)),
         });
-        let due: Vec<(String, GroupChange)> = shard.read(|state| {
-            let empty = state.groups().filter(|(_, group)| group.members.is_empty());
-            let due = empty.filter_map(|(name, group)| {
-                let last = state.group_commits(name).map(|(_, commit)| commit.commit_time_ms).max();
-                Some((name.to_owned(), due_expiry(group, last, retention, now_ms)?))
-            });
-            due.collect()
-        });
+        let mut due = Vec::new();
+        let check = |_: &ShardState, name: &str, group: &GroupSummary| {
+            due.extend(due_expiry(group, retention, now_ms).map(|step| (name.to_owned(), step)));
+            if due.len() < MOST_STEPS { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        };
+        SummaryCursor::new(shard, None).visit(check).await;
         for (name, change) in due {
             tracing::warn!(group = name, %change, "expiring the offsets of a group without members");
             if !self.change_group_now(shard, &name, change).await {
@@ -52,23 +55,21 @@ struct Retention {
 /// Returns the expiry step that is due for an empty group. Honours a retention that was raised or
 /// disabled after the announcement.
 fn due_expiry(
-    group: &Group,
-    last_commit_ms: Option<i64>,
+    group: &GroupSummary,
     retention: Option<Retention>,
     now_ms: i64,
 ) -> Option<GroupChange> {
+    let idle_since_ms = group.idle_since_ms()?;
     let withdrawn = GroupChange::AnnounceExpiry { at_ms: None };
     let Some(Retention { keep_ms, notice_ms }) = retention else {
         return group.expires_ms.map(|_| withdrawn);
     };
-    let Some(last_commit_ms) = last_commit_ms else {
+    if group.commits == 0 {
         // The group's events, including the expiry, stay readable for another retention period.
-        let last_event_ms = group.events.iter().next_back().map_or(0, |(_, event)| event.time_ms);
-        let idle_since = group.empty_since_ms?.max(last_event_ms);
-        let is_old = idle_since.saturating_add(keep_ms) <= now_ms;
+        let is_old = idle_since_ms.max(group.last_event_ms).saturating_add(keep_ms) <= now_ms;
         return is_old.then_some(GroupChange::Delete);
-    };
-    let end_ms = group.empty_since_ms?.max(last_commit_ms).saturating_add(keep_ms);
+    }
+    let end_ms = idle_since_ms.saturating_add(keep_ms);
     let is_near = end_ms.saturating_sub(notice_ms) <= now_ms;
     // A late announcement still gives the full notice period.
     let announced = || {

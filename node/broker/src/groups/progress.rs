@@ -35,6 +35,19 @@ pub struct GroupLag {
     pub measured_ms: i64,
 }
 
+/// How many of a node's groups have no metrics for their partitions, because there are too many.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LagCoverage {
+    /// All groups that the node coordinates.
+    pub groups: usize,
+    /// Those that are left out.
+    pub unwatched_groups: usize,
+    /// Those that are left out although they have members.
+    pub unwatched_groups_with_members: usize,
+    /// The partitions of the groups that are left out.
+    pub unwatched_partitions: usize,
+}
+
 /// The lag of a group in one partition.
 #[derive(Debug, Clone, Default)]
 pub struct PartitionLag {

@@ -17,7 +17,7 @@ use crate::BrokerCore;
 /// Updates the racks of all groups in a shard.
 pub(super) async fn update_all(core: &BrokerCore, shard: &Shard) {
     let with_racks: Vec<String> = shard.read(|state| {
-        let groups = state.groups().filter(|(_, group)| !member_racks(group).is_empty());
+        let groups = state.active_groups().filter(|(_, group)| !member_racks(group).is_empty());
         groups.map(|(name, _)| name.to_owned()).collect()
     });
     for name in with_racks.iter().filter(|name| new_racks(core, shard, name).is_some()) {
@@ -54,12 +54,12 @@ fn new_racks(core: &BrokerCore, shard: &Shard, name: &str) -> Option<PartitionRa
         return None;
     }
     let topics: Vec<TopicId> = shard.read(|state| {
-        let group = state.group(name).filter(|group| !member_racks(group).is_empty())?;
+        let group = state.active_group(name).filter(|group| !member_racks(group).is_empty())?;
         Some(group.topics.keys().copied().collect())
     })?;
     let racks = core.catalog(|catalog| partition_racks(catalog, &topics)).ok()?;
     let is_news = shard.read(|state| {
-        let group = state.group(name)?;
+        let group = state.active_group(name)?;
         let matters = member_racks(group).into_iter().any(|rack| is_partial_rack(rack, &racks));
         Some(group.racks != racks && (matters || !group.racks.is_empty()))
     })?;

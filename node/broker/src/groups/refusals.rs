@@ -64,8 +64,9 @@ impl CommitAttempt {
         let Ok(shard) = core.coordinating(&self.group) else { return };
         if kind == GroupRefusalKind::NotOwner {
             shard.read(|state| {
-                let group = state.group(&self.group);
-                refused.retain(|at| group.is_some_and(|group| self.should_know(group, at)));
+                let (group, exists) =
+                    (state.active_group(&self.group), state.has_group(&self.group));
+                refused.retain(|at| exists && self.should_know(group, at));
             });
         }
         let mut by_topic: BTreeMap<TopicId, BTreeSet<PartitionId>> = BTreeMap::new();
@@ -93,9 +94,9 @@ impl CommitAttempt {
 
     /// Returns whether the member's own generation has told it that the partition is not its own.
     /// A commit that a hand-off or a reset has overtaken is no fault of the program.
-    fn should_know(&self, group: &Group, at: &TopicPartition) -> bool {
+    fn should_know(&self, group: Option<&Group>, at: &TopicPartition) -> bool {
         let Some(epoch) = self.epoch else { return false };
-        let holding = group.holdings.get(at);
+        let holding = group.and_then(|group| group.holdings.get(at));
         holding.is_none_or(|held| *held.owner != *self.actor.member && held.since <= epoch)
     }
 
@@ -162,7 +163,7 @@ pub(super) fn name_the_other(
         return refused;
     }
     let actor = shard.read(|state| {
-        let group = state.group(group)?;
+        let group = state.active_group(group)?;
         let member = group.members.get(group.static_member(instance)?)?;
         Some(Arc::clone(&member.actor))
     });

@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
-use waymark_node_state::groups::{Assignor, GroupChange, Join, Limits, MemberId, Release};
+use waymark_node_state::Refusal;
+use waymark_node_state::groups::{Assignor, Group, GroupChange, Join, Limits, MemberId, Release};
 use waymark_node_state::{Feature, ShardState};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -81,7 +82,7 @@ impl BrokerCore {
         let topics = self.topics_of(&subscription, Some(reader))?;
         let member: MemberId = update.member.as_str().into();
         let keeps_assignor = shard.read(|state| {
-            let Some(group) = state.group(&update.group) else { return false };
+            let Some(group) = state.active_group(&update.group) else { return false };
             // A repeated join does not make the member the newest one.
             group.members.contains_key(&member)
                 || (update.assignor_only_if_first && !group.members.is_empty())
@@ -98,7 +99,8 @@ impl BrokerCore {
             limits,
             protocol: update.protocol.filter(|_| self.is_active(Feature::KafkaCompatibility)),
         };
-        let inherited = shard.read(|state| inherited_topics(state.group(&update.group)?, &join));
+        let inherited =
+            shard.read(|state| inherited_topics(state.active_group(&update.group)?, &join));
         if let Some(topics) = inherited {
             join.topics = topics;
         }
@@ -114,7 +116,8 @@ impl BrokerCore {
 
     fn instance_is_free(&self, shard: &Shard, group: &str, instance: Option<&str>) -> bool {
         let Some(instance) = instance else { return false };
-        let holder_id = shard.read(|state| state.group(group)?.static_member(instance).cloned());
+        let holder_id =
+            shard.read(|state| state.active_group(group)?.static_member(instance).cloned());
         let present = self.coordination.present.lock();
         let group = present.get(&shard.id()).and_then(|groups| groups.get(group));
         let (Some(holder_id), Some(group)) = (holder_id, group) else { return false };
@@ -137,7 +140,7 @@ impl BrokerCore {
                 self.confirm_coordinator(shard, deadline).await?;
                 match self.member_of(shard, &update) {
                     Ok(id) => id,
-                    Err(stranger) => return left_before(shard, &update).ok_or(stranger),
+                    Err(stranger) => return left_before(shard, &update, stranger).await,
                 }
             }
         };
@@ -148,9 +151,9 @@ impl BrokerCore {
         if let Some(to_return) = update.leave {
             let leave = GroupChange::Leave { release, to_return };
             return match self.change_group(shard, group, actor, leave, deadline).await {
-                Ok(changed) => Ok(verdicts(shard, &update, changed)),
+                Ok(changed) => verdicts(shard, &update, changed).await,
                 // The original request may have been in flight when this retry arrived.
-                Err(refusal) => left_before(shard, &update).ok_or(refusal),
+                Err(refusal) => left_before(shard, &update, refusal).await,
             };
         }
         // Release partitions first, under the subscription that assigned them.
@@ -159,7 +162,7 @@ impl BrokerCore {
         if gives_up {
             let release = GroupChange::Release(release);
             let changed = self.change_group(shard, group, actor.clone(), release, deadline).await?;
-            outcomes = verdicts(shard, &update, changed);
+            outcomes = verdicts(shard, &update, changed).await?;
         }
         let assignor = update.assignor.filter(|_| other_assignor && !update.assignor_only_if_first);
         if self.says_something_new(shard, &id, &update, assignor) {
@@ -177,7 +180,14 @@ impl BrokerCore {
 
     fn member_of(&self, shard: &Shard, update: &MemberUpdate) -> Result<MemberId, Failure> {
         shard.read(|state| {
-            let group = state.group(&update.group).ok_or_else(stranger)?;
+            let Some(group) = state.active_group(&update.group) else {
+                if !state.has_group(&update.group) {
+                    return Err(stranger());
+                }
+                // It is a consumer group without members, so it refuses as a new one does.
+                let other_kind = Group::default().check_share(update.is_share).err();
+                return Err(refused(&other_kind.unwrap_or(Refusal::UnknownMember)));
+            };
             group.check_share(update.is_share).map_err(|refusal| refused(&refusal))?;
             let id = group.check_member(&update.member, update.instance.as_deref());
             id.cloned().map_err(|refusal| refused(&refusal))
@@ -226,7 +236,7 @@ impl BrokerCore {
         assignor: Option<Assignor>,
     ) -> bool {
         shard.read(|state| {
-            let Some(group) = state.group(&update.group) else { return false };
+            let Some(group) = state.active_group(&update.group) else { return false };
             let Some(member) = group.members.get(id) else { return false };
             let other_topics =
                 update.subscription.as_ref().is_some_and(|wanted| *wanted != member.subscription);
@@ -243,7 +253,7 @@ impl BrokerCore {
         id: &MemberId,
         update: &MemberUpdate,
     ) -> Result<Join, Failure> {
-        let known = shard.read(|state| state.group(&update.group)?.members.get(id).cloned());
+        let known = shard.read(|state| state.active_group(&update.group)?.members.get(id).cloned());
         let member = known.ok_or_else(stranger)?;
         if let Some(wanted) = &update.subscription {
             check_pattern(&wanted.pattern)?;
@@ -286,8 +296,12 @@ impl BrokerCore {
         member: &str,
     ) -> Result<MemberAssignment, Failure> {
         let mut reported = shard.read(|state| {
-            let known = state.group(group).ok_or_else(stranger)?;
-            let Some(it) = known.members.get(member) else {
+            if !state.has_group(group) {
+                return Err(stranger());
+            }
+            let found =
+                state.active_group(group).and_then(|it| Some((it, it.members.get(member)?)));
+            let Some((known, it)) = found else {
                 let message = "the group has no such member any more: expelled, or replaced";
                 return Err(failure(FailureCode::MemberFenced, message));
             };
@@ -321,7 +335,7 @@ fn join_change(join: Join, is_share: bool) -> GroupChange {
 fn release(state: &ShardState, id: &MemberId, update: &MemberUpdate) -> Release {
     let member_epoch = update.member_epoch.unwrap_or_default();
     let mut partitions = Vec::new();
-    if let (Some(owned), Some(group)) = (&update.owned, state.group(&update.group)) {
+    if let (Some(owned), Some(group)) = (&update.owned, state.active_group(&update.group)) {
         let heard_of = group.held_by(id).filter(|(at, held)| {
             held.since <= member_epoch && !state.is_withheld(&update.group, *at)
         });

@@ -87,7 +87,9 @@ impl SeenGroup {
 
 /// Returns the groups with members for which the cluster assigns.
 fn busy(state: &ShardState) -> impl Iterator<Item = (&str, &Group)> {
-    state.groups().filter(|(_, group)| !group.members.is_empty() && group.client_assigned.is_none())
+    state
+        .active_groups()
+        .filter(|(_, group)| !group.members.is_empty() && group.client_assigned.is_none())
 }
 
 /// Returns the topics with partitions that are being revoked without a next owner.

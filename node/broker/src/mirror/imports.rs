@@ -120,7 +120,8 @@ async fn admitted(
         core.catalog(check)??;
     }
     import.time_ms = core.env.clock.now_ms();
-    admit_offsets(core, shard, &import)?;
+    let offsets = import.items.iter().map(|item| (item.at, item.metadata.as_deref())).collect();
+    core.allowances.admit_offsets(shard, &import.group, &import.actor, offsets).await?;
     Ok(import)
 }
 
@@ -134,11 +135,6 @@ async fn propose_offsets(
         Reply::Committed(verdicts) => Ok(verdicts.iter().map(Result::is_ok).collect()),
         _ => Err(unexpected()),
     }
-}
-
-fn admit_offsets(core: &BrokerCore, shard: &Shard, import: &ImportOffsets) -> Result<(), Failure> {
-    let offsets = import.items.iter().map(|item| (item.at, item.metadata.as_deref()));
-    core.allowances.admit_offsets(shard, &import.group, &import.actor, offsets)
 }
 
 /// A group's shard knows no topic, so the catalog says here whose offsets may be imported.

@@ -80,10 +80,14 @@ impl MirrorAdmin for Broker {
     ) -> Result<GroupOffsets, Failure> {
         let shard = self.core.coordinating(group)?;
         self.core.confirm_coordinator(&shard, deadline).await?;
-        Ok(shard.read(|state| GroupOffsets {
-            offsets: state.group_commits(group).map(|(at, stored)| (at, stored.clone())).collect(),
-            has_members: state.group(group).is_some_and(|group| !group.members.is_empty()),
-        }))
+        crate::refusal::read_group(&shard, group, |_, view| {
+            let commits = view.into_iter().flat_map(|view| view.offsets.commits());
+            GroupOffsets {
+                offsets: commits.map(|(at, stored)| (at, stored.clone())).collect(),
+                has_members: view.is_some_and(|view| !view.group.members.is_empty()),
+            }
+        })
+        .await
     }
 
     async fn import_offsets(

@@ -12,7 +12,7 @@ use super::calls::{MembershipStep, ShareHeartbeat};
 use super::{ShareGroups, start_offsets};
 use crate::admin::OffsetAdmin as _;
 use crate::groups::coordinator::{GroupCoordinator as _, MemberAssignment, MemberUpdate};
-use crate::refusal::refused;
+use crate::refusal::{read_group, refused};
 
 fn check_empty(group: &Group) -> Result<(), Refusal> {
     group.check_share(true)?;
@@ -59,7 +59,10 @@ impl ShareGroups {
         let core = self.core();
         let shard = core.fresh(group, deadline).await?;
         // The entry checks again. But a reset that must fail should lower no retention holds.
-        let checked = shard.read(|state| state.group(group).map_or(Ok(()), check_empty));
+        let checked = read_group(&shard, group, |_, view| {
+            view.map_or(Ok(()), |view| check_empty(view.group))
+        });
+        let checked = checked.await?;
         checked.map_err(|refusal| refused(&refusal))?;
         Box::pin(core.lower_holds(group, &offsets, deadline)).await;
         // To Kafka, a negative offset means none.
@@ -79,12 +82,14 @@ impl ShareGroups {
         deadline: Instant,
     ) -> Result<BTreeSet<TopicId>, Failure> {
         let shard = self.core().fresh(group, deadline).await?;
-        let partitions = shard.read(|state| {
-            check_empty(state.group(group).ok_or(Refusal::NoGroup)?)?;
-            let partitions = state.group_offsets(group).map(|(at, _)| at);
+        let partitions = read_group(&shard, group, |_, view| {
+            let view = view.ok_or(Refusal::NoGroup)?;
+            check_empty(view.group)?;
+            let partitions = view.offsets.positions().map(|(at, _)| at);
             Ok(partitions.filter(|at| topics.contains(&at.topic)).collect())
         });
-        let partitions: Vec<TopicPartition> = partitions.map_err(|refusal| refused(&refusal))?;
+        let partitions: Vec<TopicPartition> =
+            partitions.await?.map_err(|refusal| refused(&refusal))?;
         let deleted = partitions.iter().map(|at| at.topic).collect();
         if !partitions.is_empty() {
             self.0.delete_offsets(group, Some(partitions), actor, deadline).await?;

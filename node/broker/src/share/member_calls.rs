@@ -37,7 +37,7 @@ pub(super) async fn call_leaders(
 /// Returns the calls that must follow a change of a group.
 pub(crate) fn expulsions(shard: &Shard, group: &str, change: &GroupChange) -> Vec<ShareMemberCall> {
     let GroupChange::Expel { members, .. } = change else { return Vec::new() };
-    let is_share = shard.read(|state| state.group(group).is_some_and(Group::is_share));
+    let is_share = shard.read(|state| state.active_group(group).is_some_and(Group::is_share));
     let expelled = members.iter().filter(|_| is_share).map(|(member, ..)| ShareMemberCall {
         group: group.into(),
         member: Arc::clone(member),

@@ -27,11 +27,11 @@ type Starts = BTreeMap<ShareKey, ShareStart>;
 
 fn committed_starts(shard: &Shard, group: &str) -> Starts {
     shard.read(|state| {
-        if !state.group(group).is_some_and(Group::is_share) {
+        if !state.active_group(group).is_some_and(Group::is_share) {
             return Starts::new();
         }
         let name: Arc<str> = group.into();
-        let starts = state.group_offsets(group).filter_map(|(at, committed)| {
+        let starts = state.active_offsets(group).positions().filter_map(|(at, committed)| {
             Some((ShareKey { at, group: Arc::clone(&name) }, committed.share_start()?))
         });
         starts.collect()

@@ -69,6 +69,8 @@ fn store_settings() -> StoreSection {
         index_interval_bytes: Size(4096),
         scrub_bytes_per_second: Size(0),
         scrub_interval: Duration::from_secs(1),
+        // Every checkpoint evicts the groups without members, so requests must load them.
+        group_cache_bytes: Size(0),
         ..StoreSection::default()
     }
 }

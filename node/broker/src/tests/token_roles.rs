@@ -29,7 +29,7 @@ async fn send(node: &BrokerFixture, member_epoch: Option<i32>, roles: &[&str]) {
 
 async fn has_the_topic_later(node: &BrokerFixture) -> bool {
     sleep(NEXT_CHECK).await;
-    node.shard().read(|state| !state.group("g").unwrap().members["a"].topics.is_empty())
+    node.shard().read(|state| !state.active_group("g").unwrap().members["a"].topics.is_empty())
 }
 
 /// Returns whether the member has the topic after its join, under a new coordinator, with a token

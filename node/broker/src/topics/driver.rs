@@ -12,14 +12,17 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use waymark_node_consensus::Shard;
 use waymark_node_state::catalog::PendingStep;
-use waymark_node_state::{Command, Refusal, Reply};
+use waymark_node_state::{Command, Feature, Refusal, Reply, ShardState};
 use waymark_proto::ids::{ShardId, TopicId};
 
 use crate::BrokerCore;
 
 /// The maximum number of topics driven concurrently.
 const MOST_AT_ONCE: usize = 64;
+/// The groups that one entry may have to load, while the other entries of their shard wait.
+const GROUPS_PER_ENTRY: u32 = 128;
 /// The timeout of one proposal attempt.
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -32,6 +35,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 enum StepOutcome {
     Applied,
     Moving,
+    /// More groups may have offsets of the deleted topic.
+    GroupsLeft,
 }
 
 /// Drives unfinished steps whenever this node leads the catalog. Never returns.
@@ -81,8 +86,12 @@ fn next_steps(core: &BrokerCore, carried: &BTreeSet<TopicId>) -> Vec<PendingStep
 async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
     let began = Instant::now();
     core.warn_of_message_limit(step.topic);
-    let each =
-        step.commands.iter().map(|(shard, command)| propose_until_committed(core, *shard, command));
+    let each = step.commands.iter().map(async |(shard, command)| {
+        if let Command::ForgetTopic { topic } = *command {
+            forget_in_slices(core, *shard, topic).await;
+        }
+        propose_until_committed(core, *shard, command).await
+    });
     if join_all(each).await.contains(&StepOutcome::Moving) {
         sleep(FIRST_PAUSE).await;
         return step.topic;
@@ -93,6 +102,19 @@ async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
         shards = step.commands.len(), took_ms = began.elapsed().as_millis(), "topic change applied"
     );
     step.topic
+}
+
+/// Removes a deleted topic's offsets from a shard's groups, a few groups with each entry. One entry
+/// for all of them would have to load them all.
+async fn forget_in_slices(core: &BrokerCore, shard: ShardId, topic: TopicId) {
+    let command = Command::ForgetTopicInSome { topic, groups: GROUPS_PER_ENTRY };
+    // Any node may tell that from its own replica, because the last entry forgets whatever is left.
+    let has_few =
+        |replica: Shard| replica.read(ShardState::group_count) < GROUPS_PER_ENTRY as usize;
+    if !core.is_active(Feature::OffsetsTable) || core.consensus.shard(shard).is_some_and(has_few) {
+        return;
+    }
+    while propose_until_committed(core, shard, &command).await == StepOutcome::GroupsLeft {}
 }
 
 /// Retries a command until it is committed. The command is idempotent, so duplicates are harmless.
@@ -109,6 +131,9 @@ async fn propose_until_committed(
             Ok(committed) => {
                 match committed.reply {
                     Reply::Refused(Refusal::Moving(_)) => return StepOutcome::Moving,
+                    Reply::OffsetsDeleted(groups) if groups == u64::from(GROUPS_PER_ENTRY) => {
+                        return StepOutcome::GroupsLeft;
+                    }
                     Reply::Refused(refusal) => {
                         tracing::error!(%shard, %refusal, "a shard refused a topic change");
                     }

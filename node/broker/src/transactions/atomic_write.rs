@@ -130,9 +130,9 @@ impl BrokerCore {
             Scope { shards: batches.keys().copied().collect(), partitions, ..Scope::default() };
         if let Some(commit) = &request.offsets {
             let of_group = self.group_shard(&commit.group)?;
-            self.consensus
-                .shard(of_group)
-                .map_or(Ok(()), |it| self.check_pending_room(&it, commit))?;
+            if let Some(shard) = self.consensus.shard(of_group) {
+                self.check_pending_room(&shard, commit).await?;
+            }
             scope.shards.insert(of_group);
             scope.groups.insert(commit.group.clone());
         }

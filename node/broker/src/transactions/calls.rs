@@ -102,8 +102,9 @@ fn check_not_replaced(
 /// a member id or an instance id, but has no generation, and its group is empty.
 fn has_never_joined(shard: &Shard, commit: &CommitOffsets) -> bool {
     matches!(commit.committer, Committer::Member { epoch: ..0, .. })
-        && shard
-            .read(|state| state.group(&commit.group).is_none_or(|group| group.members.is_empty()))
+        && shard.read(|state| {
+            state.active_group(&commit.group).is_none_or(|group| group.members.is_empty())
+        })
 }
 
 #[async_impl]

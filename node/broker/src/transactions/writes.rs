@@ -183,7 +183,7 @@ impl BrokerCore {
         is_implicit: bool,
         deadline: Instant,
     ) -> Result<Vec<Result<(), Failure>>, Failure> {
-        self.check_pending_room(shard, &commit)?;
+        self.check_pending_room(shard, &commit).await?;
         let before = Before::of(shard, producer, |open| open.groups.contains(&commit.group));
         let mut scope = Scope::default();
         if before.number.is_none() {
@@ -205,14 +205,14 @@ impl BrokerCore {
         }
     }
 
-    pub(super) fn check_pending_room(
+    pub(super) async fn check_pending_room(
         &self,
         shard: &Shard,
         commit: &CommitOffsets,
     ) -> Result<(), Failure> {
         let pending = shard.read(|state| state.pending_offset_count()) + commit.items.len();
         match pending <= self.options.transaction.max_entries as usize {
-            true => self.allowances.admit_pending(shard, commit),
+            true => self.allowances.admit_pending(shard, commit).await,
             false => Err(refused(&TransactionRefusal::TooMany.into())),
         }
     }

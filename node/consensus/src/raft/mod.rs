@@ -4,6 +4,7 @@
 pub mod apply_shutdown;
 pub(crate) mod directory;
 pub(crate) mod feature_gate;
+pub(crate) mod group_cache;
 pub mod log;
 pub mod membership;
 pub(crate) mod observer;

@@ -2,17 +2,20 @@
 //! are cut between entries (S6).
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use openraft::EntryPayload;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::{Mutex, Notify, watch};
-use tokio::time::{Instant, timeout_at};
-use waymark_node_state::{Effect, EntryAt, LaterEntry, Reply, Row, ShardState};
+use tokio::time::{Duration, Instant, sleep, timeout_at};
+use waymark_node_state::rows::UnpackedGroup;
+use waymark_node_state::{
+    Effect, EntryAt, Feature, LaterEntry, NotApplied, Reply, Row, ShardState,
+};
 use waymark_node_storage::journal::Journal;
 use waymark_node_storage::raft_record as record;
-use waymark_node_storage::shard_store::{Checkpoint, ShardStore};
+use waymark_node_storage::shard_store::{Checkpoint, ShardStore, StoreError};
 use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId};
 
 use super::apply_shutdown::ApplyShutdown;
@@ -26,6 +29,14 @@ use super::types::{BoxError, Entry, Membership, from_raft_log_id};
 /// A checkpoint is due after so many entries, however small they are. Each entry of the log takes
 /// about 100 bytes of memory until it is purged.
 pub(crate) const CHECKPOINT_ENTRIES: u64 = 16_384;
+
+/// A checkpoint is also due after so many groups were created or loaded. Each takes several
+/// kibibytes of memory until then.
+pub(super) const CHECKPOINT_GROUPS: usize = 1_024;
+
+/// A disk that fails reads for this long needs an operator.
+const READ_PATIENCE: Duration = Duration::from_secs(30);
+const READ_PAUSE: Duration = Duration::from_millis(100);
 
 /// The applied state and its log position. Only apply and install change it, each in a single
 /// critical section, so a cut always sees state, positions and storage writes that are consistent.
@@ -64,6 +75,8 @@ pub(crate) struct ReplicaState {
     passed_checkpoint_at: Notify,
     /// Asks the checkpointer for a checkpoint now.
     pub(crate) checkpoint_due: Notify,
+    /// A checkpoint is due once so many groups are loaded, because only it lets them be evicted.
+    pub(super) checkpoint_at_groups: AtomicUsize,
     /// Serializes checkpoint writes and snapshot installs. Holds the rows of failed cuts, which the
     /// next cut must include.
     pub(crate) writing: Mutex<BTreeMap<Vec<u8>, Row>>,
@@ -103,11 +116,12 @@ pub struct StateMachineParts {
 
 impl ReplicaState {
     /// Restores the applied state from the replica's checkpoint.
-    pub(crate) fn open(
+    pub(crate) async fn open(
         parts: StateMachineParts,
         shutdown: ApplyShutdown,
     ) -> Result<Self, Unreadable> {
-        let live = load(parts.shard, &parts.store)?;
+        let live = load(parts.shard, &parts.store).await?;
+        let checkpoint_at_groups = live.state.loaded_group_count() + CHECKPOINT_GROUPS;
         let key = ReplicaKey { shard: parts.shard, incarnation: parts.replica.incarnation };
         parts.store.follow_log(parts.journal.shard(key));
         parts.features.follow(&live.state);
@@ -129,6 +143,7 @@ impl ReplicaState {
             checkpoint_at: AtomicU64::new(u64::MAX),
             passed_checkpoint_at: Notify::new(),
             checkpoint_due: Notify::new(),
+            checkpoint_at_groups: AtomicUsize::new(checkpoint_at_groups),
             writing: Mutex::default(),
             unannounced: AtomicBool::new(false),
             shutdown,
@@ -147,21 +162,27 @@ impl ReplicaState {
         self.live.write()
     }
 
-    pub(super) fn apply(&self, entry: Entry) -> Result<Reply, LaterEntry> {
+    /// Applies an entry. `groups` are loaded under the same lock, so none is evicted in between.
+    pub(super) fn apply(
+        &self,
+        entry: &Entry,
+        groups: Vec<UnpackedGroup>,
+    ) -> Result<Reply, NotApplied> {
         let id = from_raft_log_id(entry.log_id);
         let at = EntryAt { index: id.index, term: id.term, leader: id.leader };
         let mut bytes = 0;
         let (reply, effects) = {
             let mut live = self.change();
-            let applied = match entry.payload {
+            groups.into_iter().for_each(|group| live.state.load_group(group));
+            let applied = match &entry.payload {
                 EntryPayload::Blank => live.state.observe(at),
                 EntryPayload::Membership(membership) => {
-                    live.membership = Membership::new(Some(entry.log_id), membership);
+                    live.membership = Membership::new(Some(entry.log_id), membership.clone());
                     live.state.observe(at)
                 }
                 EntryPayload::Normal(command) => {
                     bytes = command.0.len() as u64;
-                    live.state.apply_encoded(at, command.0, self.features.known())?
+                    live.state.apply_encoded(at, command.0.clone(), self.features.known())?
                 }
             };
             if applied.effects.contains(&Effect::CatalogChanged) {
@@ -171,6 +192,7 @@ impl ReplicaState {
             live.applied = Some(id);
             self.awaited_state.reached(id.index, &live.state);
             self.store_effects(&applied.effects);
+            self.count_groups(&live.state);
             (applied.reply, applied.effects)
         };
         self.store.note_applied(id.index);
@@ -198,6 +220,15 @@ impl ReplicaState {
                 | Effect::CatalogChanged
                 | Effect::LeaderChanged => {}
             }
+        }
+    }
+
+    fn count_groups(&self, state: &ShardState) {
+        let is_due =
+            state.loaded_group_count() >= self.checkpoint_at_groups.load(Ordering::Relaxed);
+        if is_due && self.store.may_pack_groups() {
+            self.checkpoint_at_groups.store(usize::MAX, Ordering::Relaxed);
+            self.checkpoint_due.notify_one();
         }
     }
 
@@ -232,8 +263,8 @@ impl ReplicaState {
 
     /// Replaces the state with an installed checkpoint, and notifies observers of equivalent
     /// effects.
-    pub(crate) fn replace(&self, checkpoint: &Checkpoint) -> Result<(), Unreadable> {
-        let fresh = load(self.shard, &self.store)?;
+    pub(crate) async fn replace(&self, checkpoint: &Checkpoint) -> Result<(), Unreadable> {
+        let fresh = load(self.shard, &self.store).await?;
         let mut effects: Vec<Effect> = Vec::new();
         for (at, view) in fresh.state.partitions() {
             effects.push(Effect::Opened(at));
@@ -264,7 +295,8 @@ impl ReplicaState {
             Some(later) => timeout_at(deadline, later).await.ok()?.ok()?,
             None => state?,
         };
-        Some(digest_of(state).await)
+        let is_packed = self.features.active().contains(Feature::OffsetsTable);
+        Some(digest_of(state, is_packed).await)
     }
 
     pub(crate) fn announce(&self, leadership: super::observer::Leadership) {
@@ -273,14 +305,28 @@ impl ReplicaState {
     }
 }
 
+/// Repeats a read of row files while the disk reports errors, which may be transient. Giving up
+/// stops the replica.
+pub(super) async fn until_read<T, F: Future<Output = Result<T, StoreError>>>(
+    read: impl Fn() -> F,
+) -> Result<T, StoreError> {
+    let until = Instant::now() + READ_PATIENCE;
+    loop {
+        match read().await {
+            Err(StoreError::Io { .. }) if Instant::now() < until => sleep(READ_PAUSE).await,
+            outcome => return outcome,
+        }
+    }
+}
+
 /// Loads the state from a replica's checkpoint.
-pub(crate) fn load(shard: ShardId, store: &ShardStore) -> Result<Live, Unreadable> {
+pub(crate) async fn load(shard: ShardId, store: &ShardStore) -> Result<Live, Unreadable> {
     let Some(checkpoint) = store.checkpoint() else {
         let membership = Membership::default();
         return Ok(Live { state: ShardState::new(shard), applied: None, membership });
     };
     let fail = |reason: BoxError| Unreadable { shard, reason };
-    let state = ShardState::from_rows(shard, &store.checkpoint_rows());
+    let state = until_read(|| store.read_state()).await.map_err(|error| fail(error.into()))?;
     let membership = decode_stored_membership(&checkpoint.membership);
     Ok(Live {
         state: state.map_err(|error| fail(error.into()))?,

@@ -12,7 +12,7 @@ use openraft::RaftSnapshotBuilder;
 use tokio_util::sync::DropGuard;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
-use waymark_node_state::Row;
+use waymark_node_state::{Row, ShardState};
 use waymark_node_storage::journal::JournalError;
 use waymark_node_storage::shard_store::{Checkpoint, Cut, StoreError};
 
@@ -35,6 +35,9 @@ pub enum CheckpointError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// A row file is damaged, and the tables lack what it held.
+    #[error("committed offsets cannot be repaired on this node: {0}")]
+    Unrepairable(StoreError),
     /// The checkpoint cannot be read back.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
@@ -57,41 +60,71 @@ impl ReplicaState {
         let newest = self.store.checkpoint();
         if let Some(newest) = newest
             && self.read().applied == Some(newest.applied)
+            && unwritten.is_empty()
+            && !self.must_rewrite()
         {
             return Ok(newest);
         }
-        let cut = self.cut(&mut unwritten)?;
+        let (cut, summaries) = self.cut(&mut unwritten)?;
         self.journal.barrier().await?;
-        let written = self.store.write_checkpoint(cut).await;
+        let written = match summaries {
+            None => self.store.write_checkpoint(cut).await,
+            Some(summaries) => match self.store.repair_checkpoint(cut, summaries).await {
+                Err(error @ StoreError::Damaged { .. }) => {
+                    return Err(CheckpointError::Unrepairable(error));
+                }
+                written => written,
+            },
+        };
         if written.is_ok() || mutants::planted!("failed-cut-forgotten") {
             unwritten.clear();
         }
-        Ok(written?)
+        let checkpoint = written?;
+        self.evict_idle_groups().await;
+        Ok(checkpoint)
     }
 
-    /// Takes a consistent cut of the state. Must be quick, because it blocks apply.
-    fn cut(&self, unwritten: &mut BTreeMap<Vec<u8>, Row>) -> Result<Cut, CheckpointError> {
+    /// Returns whether a checkpoint is needed even if no entry was applied since the last one: to
+    /// repair a row file, or to pack the groups for the first time.
+    pub(crate) fn must_rewrite(&self) -> bool {
+        let is_unpacked = |state: &ShardState| !state.packs_groups() && state.group_count() > 0;
+        self.store.has_damaged_row_file()
+            || (self.store.may_pack_groups() && is_unpacked(&self.read().state))
+    }
+
+    /// Takes a consistent cut of the state. Must be quick, because it blocks apply. If a row file
+    /// is damaged, it also returns the rows of all summaries.
+    fn cut(
+        &self,
+        unwritten: &mut BTreeMap<Vec<u8>, Row>,
+    ) -> Result<(Cut, Option<Vec<Row>>), CheckpointError> {
+        let is_repair = self.store.has_damaged_row_file();
         let mut live = self.change();
         let mut applied = live.applied.ok_or(CheckpointError::Nothing)?;
         if mutants::planted!("checkpoint-above-applied") {
             applied = self.journal.shard(self.key()).last().unwrap_or(applied);
         }
         let membership = encode_stored_membership(&live.membership);
+        if !live.state.packs_groups() && (is_repair || self.store.may_pack_groups()) {
+            live.state.pack_groups();
+        }
         let rows = live.state.drain_rows();
+        let all = live.state.group_summaries(None).map(|(name, summary)| summary.row(name));
+        let summaries = Some(all).filter(|_| is_repair).map(Iterator::collect);
         drop(live);
         unwritten.extend(rows.into_iter().map(|row| (row.key.clone(), row)));
         let rows = unwritten.values().cloned().collect();
-        Ok(Cut { applied, membership, rows })
+        Ok((Cut { applied, membership, rows }, summaries))
     }
 
-    /// Replaces the local state with a pulled manifest. Must take only milliseconds, because the
-    /// replica cannot respond meanwhile (S9).
+    /// Replaces the local state with a pulled manifest. The segments are in place already, because
+    /// the replica applies nothing meanwhile (S9).
     pub(crate) async fn install(&self, manifest: Bytes) -> Result<(), CheckpointError> {
         let mut unwritten = self.writing.lock().await;
         let checkpoint = self.store.install(manifest).await?;
         mark!("manifest-install");
         unwritten.clear();
-        self.replace(&checkpoint)?;
+        self.replace(&checkpoint).await?;
         Ok(())
     }
 }

@@ -7,8 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
-use waymark_node_state::ShardState;
+use waymark_node_state::{Row, ShardState};
 use waymark_node_storage::digest::Digest;
+
+/// Other tasks may run after so many summaries.
+const SUMMARIES_AT_ONCE: usize = 1_024;
 
 /// A waiter for the state at an entry that is not applied yet. A new waiter replaces the previous
 /// one.
@@ -50,19 +53,33 @@ impl AwaitedState {
     }
 }
 
-pub(super) async fn digest_of(state: ShardState) -> [u8; 16] {
+/// Until groups may be packed, the digest is the one that earlier releases compute. Afterwards a
+/// group counts by its summary, which has the checksum of its content, so none has to be loaded.
+pub(super) async fn digest_of(mut state: ShardState, is_packed: bool) -> [u8; 16] {
     let mut digest = Digest::default();
-    for part in state.into_rows() {
-        for row in part {
-            let value = row.value.unwrap_or_default();
-            digest.add(&(row.key.len() as u64).to_be_bytes());
-            digest.add(&row.key);
-            digest.add(&(value.len() as u64).to_be_bytes());
-            digest.add(&value);
+    if is_packed || state.packs_groups() {
+        state.pack_groups();
+        state.drain_rows();
+        for (number, (name, summary)) in state.group_summaries(None).enumerate() {
+            add(&mut digest, summary.row(name));
+            if number % SUMMARIES_AT_ONCE == 0 {
+                yield_now().await;
+            }
         }
+    }
+    for part in state.into_rows() {
+        part.into_iter().for_each(|row| add(&mut digest, row));
         yield_now().await;
     }
     digest.finish()
+}
+
+fn add(digest: &mut Digest, row: Row) {
+    let value = row.value.unwrap_or_default();
+    digest.add(&(row.key.len() as u64).to_be_bytes());
+    digest.add(&row.key);
+    digest.add(&(value.len() as u64).to_be_bytes());
+    digest.add(&value);
 }
 
 #[cfg(test)]

@@ -33,8 +33,8 @@ impl StateMachine {
     ///
     /// # Errors
     /// When this version cannot decode the checkpoint's rows.
-    pub fn open(parts: StateMachineParts, log: RaftLog) -> Result<Self, Unreadable> {
-        let applied = Arc::new(ReplicaState::open(parts, log.shutdown.clone())?);
+    pub async fn open(parts: StateMachineParts, log: RaftLog) -> Result<Self, Unreadable> {
+        let applied = Arc::new(ReplicaState::open(parts, log.shutdown.clone()).await?);
         let held = applied.shutdown.guard();
         Ok(Self { applied, log, held })
     }
@@ -71,10 +71,7 @@ impl RaftStateMachine<C> for StateMachine {
                 let (entry, responder) = item?;
                 let entry = reader.with_command(entry).await?;
                 self.applied.store.make_room().await;
-                let reply = self.applied.apply(entry).map_err(|later| {
-                    let _first = self.applied.later_entry.set(later.clone());
-                    io::Error::other(later)
-                })?;
+                let reply = self.applied.load_and_apply(&entry).await?;
                 if let Some(responder) = responder {
                     responder.send(reply);
                 }

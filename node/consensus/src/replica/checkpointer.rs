@@ -31,6 +31,9 @@ pub(crate) enum CheckpointerStopped {
     Unsynced(ShardId),
     #[error("shard {0}: {1}")]
     Failed(ShardId, CheckpointError),
+    /// Only this replica has to stop.
+    #[error(transparent)]
+    Damaged(CheckpointError),
 }
 
 /// A checkpoint's position: its index, the bytes applied up to it, and its time.
@@ -134,7 +137,8 @@ impl Checkpointer {
                 }
             };
             due = Instant::now() + self.period.time;
-            if self.shard.applied_index() == self.last && !give_all_up {
+            let is_current = self.shard.applied_index() == self.last && !applied.must_rewrite();
+            if is_current && !give_all_up && !self.is_failing {
                 self.purge_idle_log().await;
                 continue;
             }
@@ -145,6 +149,9 @@ impl Checkpointer {
                     tracing::info!(shard = %self.shard.id(), "checkpoints can be written again");
                 }
                 Ok(()) => {}
+                Err(error @ CheckpointError::Unrepairable(_)) => {
+                    return CheckpointerStopped::Damaged(error);
+                }
                 Err(error) => {
                     // Log only once: on a full disk, this fails every second.
                     if !was_failing {

@@ -2,6 +2,7 @@
 
 pub mod ack_trace;
 pub(crate) mod checkpointer;
+mod groups;
 mod leader_transfer;
 pub(crate) mod leadership;
 pub(crate) mod log_pins;

@@ -22,7 +22,7 @@ use crate::raft::types::{C, RaftNode, in_plain_words};
 use crate::repair::checkpoint_restore::{self, RestoreError};
 use crate::repair::log_repair::{self, LogRepairer};
 use crate::repair::lost_disk;
-use crate::replica::checkpointer::Checkpointer;
+use crate::replica::checkpointer::{Checkpointer, CheckpointerStopped};
 use crate::replica::leadership;
 use crate::replica::shard::Shard;
 
@@ -120,7 +120,7 @@ async fn open_parts(
         features: context.features.clone(),
         directory: context.directory().clone(),
     };
-    let machine = StateMachine::open(parts, log.clone())?;
+    let machine = StateMachine::open(parts, log.clone()).await?;
     let applied = Arc::clone(&machine.applied);
     let network = network.factory(shard, replica);
     let config = Arc::clone(&context.raft_config);
@@ -142,8 +142,12 @@ async fn run(context: Arc<NodeContext>, first: Shard, started: StartedReplica) {
         let died = tokio::select! {
             () = context.shutdown.stopping.cancelled() => return,
             () = started.stop.cancelled() => return end_replaced(&context.replicas, &shard).await,
-            reason = checkpointer.run(&started.checkpoint) => return context.shutdown.fail(&reason),
-            died = leadership::publish(&shard) => died,
+            reason = checkpointer.run(&started.checkpoint) => match reason {
+                // Opening the replica finds the same damage, and fetches a peer's checkpoint.
+                CheckpointerStopped::Damaged(_) => reason.to_string(),
+                _ => return context.shutdown.fail(&reason),
+            },
+            died = leadership::publish(&shard) => in_plain_words(&died),
         };
         // The cause tells nothing: openraft also reports a plain stop after a panic in apply.
         if context.shutdown.stopping.is_cancelled() {
@@ -152,13 +156,13 @@ async fn run(context: Arc<NodeContext>, first: Shard, started: StartedReplica) {
         if let Some(later) = shard.core.applied.later_entry.get() {
             return end_before(&context.replicas, &shard, later).await;
         }
-        let died = in_plain_words(&died);
         tracing::error!(shard = %id, %replica, died, "replica failed, restarting it from disk");
         restarts = if opened.elapsed() > HEALTHY_AFTER { 1 } else { restarts + 1 };
         if restarts > MOST_RESTARTS {
             return context.shutdown.fail(&format!("shard {id} died again and again: {died}"));
         }
         context.replicas.withdraw(id);
+        leadership::end(&shard);
         stop(&shard).await;
         let pause = RESTART_PAUSE * 2_u32.saturating_pow(restarts - 1);
         sleep(pause.min(RESTART_PAUSE_MOST)).await;

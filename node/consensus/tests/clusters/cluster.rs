@@ -287,7 +287,9 @@ impl Cluster {
 
     pub(crate) fn committed(&self, node: u32, shard: ShardId, key: i32) -> Option<i64> {
         let shard = self.nodes.get(&node)?.consensus.shard(shard)?;
-        shard.read(|state| state.committed(GROUP, partition(key)).map(|commit| commit.offset))
+        let offset =
+            shard.read_group(GROUP, |_, view| Some(view?.offsets.position(partition(key))?.offset));
+        self.block_on(offset).unwrap()
     }
 }
 

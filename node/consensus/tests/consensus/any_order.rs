@@ -73,7 +73,7 @@ impl Replica {
             features: FeatureGate::default(),
         };
         let log = RaftLog::new(journal.shard(KEY), 1 << 20);
-        let machine = StateMachine::open(ground, log).map_err(|error| error.to_string())?;
+        let machine = StateMachine::open(ground, log).await.map_err(|error| error.to_string())?;
         Ok(Self { store, shard, machine })
     }
 

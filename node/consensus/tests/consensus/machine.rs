@@ -54,7 +54,7 @@ async fn open_on(disk: Arc<dyn Disk>) -> (RaftLog, StateMachine) {
         catalog_changed: Arc::new(Notify::new()),
         features: FeatureGate::default(),
     };
-    (log.clone(), StateMachine::open(ground, log).unwrap())
+    (log.clone(), StateMachine::open(ground, log).await.unwrap())
 }
 
 struct Stores;

@@ -47,6 +47,7 @@ pub(crate) fn summary(it: &GroupSummary, coordinator: Option<v1::Node>) -> v1::G
         committed: count(it.committed),
         assignor: assignor(it),
         coordinator,
+        idle_ms: it.idle_ms,
     }
 }
 

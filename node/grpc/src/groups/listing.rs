@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_node_broker::access::{Operation, Resource};
+use waymark_node_broker::groups::coordinator::{GroupQuery, GroupSummary};
 use waymark_node_broker::limits::group_id;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
@@ -12,6 +13,7 @@ use super::super::Api;
 use super::super::call::CallContext;
 use super::super::convert::fields::{known, optional};
 use super::super::convert::group_history::{change, event, number_after, summary};
+use super::super::convert::groups::phase;
 use super::super::convert::topics::{cut_page, page_after, page_size, page_token};
 use super::super::fan_out::ask_every_node;
 use super::super::node_clients;
@@ -34,22 +36,22 @@ impl Api {
             Ok(*state)
         });
         let states = states.collect::<Result<BTreeSet<i32>, Failure>>()?;
-        let wanted = |group: &v1::GroupSummary| {
-            pattern.is_match(&group.group_id)
-                && (states.is_empty() || states.contains(&group.state))
+        let is_wanted = &|group: &GroupSummary| {
+            pattern.is_match(&group.group)
+                && (states.is_empty() || states.contains(&phase(group.phase).into()))
         };
         // A node that does not know the ACLs yet must not answer with an empty list.
         self.guard.may(Operation::Describe, Resource::CLUSTER)?;
-        let mut own = self.groups().led();
-        own.retain(|it| it.group > after);
+        // One more shows that the list goes on.
+        let query = GroupQuery { after: Some(&after), is_wanted, limit: size + 1 };
+        let own = self.groups().led(query).await;
         let mut views = BTreeMap::new();
         let own = own.iter().map(|group| {
             let coordinator =
                 views.entry(group.coordinator).or_insert_with(|| self.node_view(group));
             summary(group, coordinator.clone())
         });
-        // One more shows that the list goes on.
-        let mut groups: Vec<v1::GroupSummary> = own.filter(wanted).take(size + 1).collect();
+        let mut groups: Vec<v1::GroupSummary> = own.collect();
         let (mut silent_nodes, mut others_go_on) = (Vec::new(), false);
         if call.may_hop() {
             let others = ask_every_node(self, call, request.clone(), |channel, part| async move {

@@ -20,6 +20,7 @@ use waymark_proto::v1::group_service_server::GroupService;
 use super::Api;
 use super::call::CallContext;
 use super::convert::cluster::node;
+use super::convert::fields::optional;
 use super::convert::group_history::{description, group_lag, undescribed};
 use super::convert::groups::{refused, reported, update};
 use super::convert::offsets::{MAX_NOTE, commit_item};
@@ -88,15 +89,24 @@ impl GroupService for Api {
         request: Request<v1::DeleteGroupsRequest>,
     ) -> Result<Response<v1::DeleteGroupsResponse>, Status> {
         let call = CallContext::of(&request);
-        let v1::DeleteGroupsRequest { group_ids: names, validate_only } = request.into_inner();
+        let v1::DeleteGroupsRequest { group_ids: names, validate_only, min_idle_ms } =
+            request.into_inner();
         bounded(names.len())?;
         let deleted = names.iter().map(|name| async {
-            let failure = self.deleted(&call, name, validate_only).await.err().map(Failure::into);
+            let failure = self
+                .deleted(&call, name, validate_only, min_idle_ms)
+                .await
+                .err()
+                .map(Failure::into);
             v1::GroupResult { group_id: name.clone(), failure }
         });
         let mut results = join_all(deleted).await;
         ask_leaders(self, &call, &names, &mut results, move |channel, part| async move {
-            let part = part.map(|group_ids| v1::DeleteGroupsRequest { group_ids, validate_only });
+            let part = part.map(|group_ids| v1::DeleteGroupsRequest {
+                group_ids,
+                validate_only,
+                min_idle_ms,
+            });
             let answer = node_clients::groups(channel).delete_groups(part).await?;
             Ok(answer.into_inner().results)
         })
@@ -245,16 +255,24 @@ impl Api {
         call: &CallContext,
         name: &str,
         validate_only: bool,
+        min_idle_ms: Option<i64>,
     ) -> Result<(), Failure> {
         let name = group_id(name)?;
-        if validate_only {
+        let min_idle_ms = optional("min_idle_ms", min_idle_ms)?;
+        if validate_only || min_idle_ms.is_some() {
             self.guard.check(Operation::Delete, Resource::group(name))?;
             let described = self.groups().describe(name, call.deadline).await?;
-            if described.summary.members == 0 {
-                return Ok(());
+            if described.summary.members > 0 {
+                let message = "the group has members: stop them first";
+                return Err(refuse(FailureCode::GroupNotEmpty, message));
             }
-            let message = "the group has members: stop them first";
-            return Err(refuse(FailureCode::GroupNotEmpty, message));
+            if described.summary.idle_ms < min_idle_ms {
+                let message = "the group has had a member or a commit within the given idle time";
+                return Err(refuse(FailureCode::GroupNotEmpty, message));
+            }
+        }
+        if validate_only {
+            return Ok(());
         }
         self.groups().delete(name, call.actor(""), call.deadline).await
     }

@@ -11,15 +11,19 @@ use waymark_node_broker::groups::coordinator::{
 use super::family::{Family, Labels, MetricsPage, counter, gauge, whole, wide};
 use super::scrape::Scrape;
 
-/// The maximum number of group partitions per scrape. Beyond it, the last groups by name are
-/// omitted and their partitions counted.
-const MOST_SERIES: usize = 20_000;
-
 static COORDINATED: Family =
     gauge("groups_coordinated", "Consumer groups and share groups that this node coordinates.");
 static UNWATCHED: Family = gauge(
     "group_partitions_unwatched",
     "Partitions of groups that are left out of the page because there are too many.",
+);
+static UNWATCHED_GROUPS: Family = gauge(
+    "groups_unwatched",
+    "Groups whose partitions are left out of the page. Those that have been idle longest are left out first.",
+);
+static UNWATCHED_LAG: Family = gauge(
+    "unwatched_group_lag_records",
+    "Unread records of a group whose partitions are left out of the page. It is measured rarely, and for at most 20,000 groups.",
 );
 static MEMBERS: Family = gauge(
     "group_members",
@@ -131,10 +135,15 @@ fn state(phase: GroupPhase) -> &'static str {
 }
 
 pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
-    let groups = scrape.sources.broker.last_lags();
-    page.gauge(&COORDINATED, wide(groups.len()))?;
-    let (shown, left_out) = bounded(&groups);
-    page.gauge(&UNWATCHED, wide(left_out))?;
+    let shown = &scrape.sources.broker.last_lags();
+    let (coverage, totals) = scrape.sources.broker.unwatched_lags();
+    page.gauge(&COORDINATED, wide(coverage.groups))?;
+    page.gauge(&UNWATCHED, wide(coverage.unwatched_partitions))?;
+    page.gauge(&UNWATCHED_GROUPS, wide(coverage.unwatched_groups))?;
+    let mut series = page.family(&UNWATCHED_LAG)?;
+    for (group, records) in totals {
+        series.gauge(&[("group", group.as_str())], whole(records))?;
+    }
     let mut series = page.family(&MEMBERS)?;
     for group in shown {
         let labels = [("group", group.group.as_str()), ("state", state(group.phase))];
@@ -175,17 +184,4 @@ fn write_known<T>(
         }
     }
     Ok(())
-}
-
-/// Returns the groups whose partitions fit on the page, and the number of omitted partitions.
-fn bounded(groups: &[GroupLag]) -> (&[GroupLag], usize) {
-    let mut room = MOST_SERIES;
-    let fits = groups.iter().take_while(|group| {
-        let fits = group.partitions.len() <= room;
-        room = room.saturating_sub(group.partitions.len());
-        fits
-    });
-    let shown = fits.count();
-    let (shown, rest) = groups.split_at(shown);
-    (shown, rest.iter().map(|group| group.partitions.len()).sum())
 }

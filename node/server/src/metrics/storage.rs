@@ -66,6 +66,14 @@ static UNCACHED: Family = counter(
     "Bytes of segments that were read from journal files, because the journal's cache lacked them.",
 )
 .bytes();
+static LOADED_GROUPS: Family = counter(
+    "offsets_table_loads",
+    "Groups that were not in memory when an entry or a request needed them.",
+);
+static TABLE_MISSES: Family = counter(
+    "offsets_table_misses",
+    "Groups that the offsets table did not have intact, and that were read from a checkpoint instead.",
+);
 static PULLED: Family = counter(
     "segments_pulled",
     "Bytes of segments received from other nodes: to catch up with them, and to repair damage.",
@@ -100,6 +108,8 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     page.counter(&REFERRED, store.stats().referred_bytes.get())?;
     page.counter(&RECLAIMED, store.stats().reclaimed_bytes.get())?;
     page.counter(&UNCACHED, store.stats().uncached_bytes.get())?;
+    page.counter(&LOADED_GROUPS, store.stats().loaded_groups.get())?;
+    page.counter(&TABLE_MISSES, store.stats().table_misses.get())?;
     let pulls = scrape.sources.consensus.pull_stats();
     page.counter(&PULLED, pulls.pulled.get())?;
     page.counter(&GIVEN, pulls.given.get())?;

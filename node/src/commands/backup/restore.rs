@@ -157,10 +157,11 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
     let label = &saved.label.clone();
     let name = arguments.name.clone().unwrap_or_default();
     let options = RestoreOptions { name, keeps_expired: arguments.keep_expired };
-    let plan_for = |backup: &Backup| {
-        plan_restore(&config, backup, &options).map_err(|error| unusable(label, error))
+    let plan_for = async |SavedBackup { backup, disk, .. }: &SavedBackup| {
+        let plan = Box::pin(plan_restore(&config, backup, disk.as_ref(), &options)).await;
+        plan.map_err(|error| unusable(label, error))
     };
-    let mut plan = plan_for(&saved.backup)?;
+    let mut plan = plan_for(&saved).await?;
     // The check of a large backup takes hours, so these mistakes are reported before it. But the
     // cluster's id depends on what is lost.
     if !arguments.dry_run {
@@ -175,7 +176,7 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
     let mut defects = Vec::new();
     if arguments.accept_loss {
         defects = Box::pin(saved.accept_loss(&config, arguments)).await?;
-        plan = plan_for(&saved.backup)?;
+        plan = plan_for(&saved).await?;
     } else {
         Box::pin(saved.check(arguments.dry_run)).await.map_err(|error| unusable(label, error))?;
     }

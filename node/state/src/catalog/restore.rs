@@ -15,7 +15,9 @@ use super::producer_ids::{PRODUCER_COUNTER_BITS, PRODUCER_SALT_BITS};
 use super::{Bootstrap, Catalog, PartitionMoves, TopicEntry, TopicPhase, Topology};
 use crate::command::NodeEntry;
 use crate::feature::Feature;
-use crate::groups::{Actor, ChangeKind, ExpelCause, GroupChange, GroupEntry, GroupReset};
+use crate::groups::{
+    Actor, ChangeKind, ExpelCause, GroupChange, GroupEntry, GroupReset, GroupView,
+};
 use crate::majority;
 use crate::moves::MoveRecords;
 use crate::reply::Refusal;
@@ -125,6 +127,26 @@ impl RestoreTarget {
             state.catalog.iter_mut().for_each(|old| old.clone_from(&catalog));
         }
         Ok((catalog, changes))
+    }
+
+    /// Returns a test for the groups that [`Self::rewrite`] may change. The others need not be
+    /// loaded, and a backup may have millions of them.
+    pub fn affected_groups(
+        states: &BTreeMap<ShardId, ShardState>,
+    ) -> impl Fn(GroupView<'_>) -> bool + Sync + use<> {
+        let catalog = states.get(&ShardId::CATALOG).and_then(ShardState::catalog);
+        let stays = |at: TopicPartition| {
+            catalog.is_some_and(|catalog| catalog.topic_with(at).is_some())
+                && !states.values().any(|state| state.deleted.contains(at.topic))
+        };
+        let partitions = states.values().flat_map(ShardState::partitions);
+        let kept = partitions.filter(|(at, _)| stays(*at));
+        let ends: BTreeMap<_, _> = kept.map(|(at, view)| (at, view.next_offset)).collect();
+        move |view| {
+            let mut commits = view.offsets.commits();
+            view.group.is_active()
+                || commits.any(|(at, commit)| ends.get(&at).is_none_or(|end| commit.offset > *end))
+        }
     }
 
     /// Adapts a topic's settings to a cluster of so many nodes.
@@ -259,14 +281,14 @@ impl ShardState {
             self.groups.forget_topic(unknown);
         }
         let mut changes = Vec::new();
-        for (name, group) in self.groups() {
+        for (name, group) in &self.groups.by_name {
             if !group.members.is_empty() {
                 let members = group.members.keys().map(|id| (id.clone(), ExpelCause::Operator, 0));
                 let (members, note) = (members.collect(), NOTE.to_owned());
                 changes.push((name.to_owned(), GroupChange::Expel { members, note }));
             }
             let mut items = Vec::new();
-            for (at, committed) in self.group_offsets(name) {
+            for (at, committed) in self.groups.offsets_of(name).positions() {
                 let (from, to) = (committed.offset, ends.get(&at).copied().unwrap_or(0));
                 match catalog.topic_with(at).map(|topic| topic.name.clone()) {
                     None => items.push((at, None)),

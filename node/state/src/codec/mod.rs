@@ -215,6 +215,10 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::CommitInTransaction(it) => shard_commands::commit_in_transaction(it),
         Kind::Marker(it) => transactions::marker(it),
         Kind::ForgetTopic(it) => Ok(Command::ForgetTopic { topic: values::topic(&it.topic_id)? }),
+        Kind::ForgetTopicInSome(it) => Ok(Command::ForgetTopicInSome {
+            topic: values::topic(&it.topic_id)?,
+            groups: it.groups,
+        }),
         of_catalog!() => from_catalog_kind(kind).map(Command::Catalog),
     }
 }
@@ -325,6 +329,9 @@ impl fmt::Display for Command {
             }
             Self::SkipLostValues { skipped } => write!(f, "raise the counters by {skipped}"),
             Self::ForgetTopic { topic } => write!(f, "forget the offsets of {topic}"),
+            Self::ForgetTopicInSome { topic, groups } => {
+                write!(f, "forget the offsets of {topic} in up to {groups} groups")
+            }
             Self::Catalog(command) => command.fmt(f),
         }
     }

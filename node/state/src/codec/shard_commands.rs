@@ -72,6 +72,12 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
         Command::ForgetTopic { topic } => {
             Kind::ForgetTopic(stored::ForgetTopic { topic_id: topic_bytes(*topic) })
         }
+        &Command::ForgetTopicInSome { topic, groups } => {
+            Kind::ForgetTopicInSome(stored::ForgetTopicInSome {
+                topic_id: topic_bytes(topic),
+                groups,
+            })
+        }
         Command::Catalog(command) => catalog_commands::to_stored(command)?,
     })
 }

@@ -117,6 +117,14 @@ pub enum Command {
         /// The topic.
         topic: TopicId,
     },
+    /// Prepare [`Command::ForgetTopic`], which would otherwise have to load all groups of the topic
+    /// at once. The reply counts the groups that have forgotten the topic.
+    ForgetTopicInSome {
+        /// The topic.
+        topic: TopicId,
+        /// The most groups to change. The first ones by name are taken.
+        groups: u32,
+    },
     /// A command of the catalog (shard 0 only).
     Catalog(CatalogCommand),
 }

@@ -161,7 +161,16 @@ impl Events {
         self.kept.push_back(event);
     }
 
-    fn first(&self) -> u64 {
+    pub(crate) fn count(&self) -> usize {
+        self.kept.len()
+    }
+
+    pub(crate) fn newest(&self) -> Option<&Event> {
+        self.kept.back()
+    }
+
+    /// The number of the oldest event.
+    pub(crate) fn first(&self) -> u64 {
         self.next - self.kept.len() as u64
     }
 

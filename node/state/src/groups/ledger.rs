@@ -14,12 +14,13 @@
 //! to the minute for a quarter of an hour, and accurate to the hour for more than a day.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
 use waymark_proto::ids::TopicPartition;
 
 use super::group::Actor;
+use super::history::{Author, History, PlainFact};
 
 /// Number of a partition's newest facts that are never folded.
 pub const EXACT: usize = 16;
@@ -88,21 +89,22 @@ pub enum PastOffset {
     Unknown,
 }
 
+/// What happened to the row of a fact. Only the unpacked format has a row for each fact.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RowChange {
+    Added,
+    Changed,
+    Removed,
+}
+
 /// Every change that is still known, by partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ledger {
-    /// Oldest first.
-    partitions: BTreeMap<TopicPartition, VecDeque<LedgerFact>>,
-    /// Partitions whose oldest facts were evicted, so their earlier history is unknown.
-    cut: BTreeSet<TopicPartition>,
-    /// The time of the last folded commit, for each partition with folded facts.
-    folded: BTreeMap<TopicPartition, i64>,
+    pub(crate) partitions: BTreeMap<TopicPartition, History>,
     /// The number of the next fact.
     next: u64,
-    /// Rows to write or to remove.
-    pub(crate) dirty: BTreeSet<(TopicPartition, u64)>,
-    /// The numbers of the new facts among them.
-    pub(super) added: BTreeSet<u64>,
+    /// The facts that the entry being applied has touched.
+    pub(super) dirty: Vec<(TopicPartition, u64, RowChange)>,
 }
 
 impl Ledger {
@@ -114,83 +116,75 @@ impl Ledger {
         }
         fact.sequence = self.next;
         self.next += 1;
-        self.share_actor(at, &mut fact);
-        let facts = self.partitions.entry(at).or_insert_with(no_facts);
-        self.dirty.insert((at, fact.sequence));
-        self.added.insert(fact.sequence);
-        facts.push_back(fact);
-        let mut shorter = false;
+        let author = self.author_of(at, &fact);
+        let history = self.partitions.entry(at).or_default();
+        let mut facts = history.followed_by(&fact, author);
+        self.dirty.push((at, fact.sequence, RowChange::Added));
         for (from_newest, width) in [(EXACT, MINUTE_MS), (BY_MINUTE, HOUR_MS)] {
-            if let Some(gone) = fold(facts, from_newest, width) {
-                self.dirty.insert((at, gone.0));
-                self.dirty.insert((at, gone.1));
-                shorter = true;
+            if let Some((gone, kept)) = fold(&mut facts, history.authors(), from_newest, width) {
+                self.dirty.extend([(at, gone, RowChange::Removed), (at, kept, RowChange::Changed)]);
             }
         }
         while facts.len() > MOST {
-            shorter = true;
-            self.cut.insert(at);
-            self.dirty.extend(facts.pop_front().map(|gone| (at, gone.sequence)));
+            history.is_cut = true;
+            self.dirty.push((at, facts.remove(0).sequence, RowChange::Removed));
             // The row of the oldest fact records that earlier facts were evicted.
-            self.dirty.extend(facts.front().map(|oldest| (at, oldest.sequence)));
+            self.dirty.push((at, facts[0].sequence, RowChange::Changed));
         }
-        if shorter {
-            match last_folded(facts) {
-                Some(time_ms) => self.folded.insert(at, time_ms),
-                None => self.folded.remove(&at),
-            };
-        }
+        history.replace(facts);
     }
 
-    /// Reuses the actor of the partition's last fact, or for a first fact that of its neighbour.
-    fn share_actor(&self, at: TopicPartition, fact: &mut LedgerFact) {
-        let last = self.partitions.range(..=at).next_back().and_then(|(_, facts)| facts.back());
-        if let Some(last) = last.filter(|last| last.actor == fact.actor) {
-            fact.actor = Arc::clone(&last.actor);
-        }
+    /// Returns the author of a fact. It is shared with the partition's own facts or with those of
+    /// the partition before it, if they have the same.
+    fn author_of(&self, at: TopicPartition, fact: &LedgerFact) -> Arc<Author> {
+        let near = self.partitions.range(..=at).rev().take(2);
+        let mut authors = near.flat_map(|(_, history)| history.authors().iter().rev());
+        let known = authors.find(|author| author.actor == fact.actor && author.note == fact.note);
+        let new = || Arc::new(Author { actor: Arc::clone(&fact.actor), note: fact.note.clone() });
+        known.map_or_else(new, Arc::clone)
     }
 
     /// Sets the generation of all facts numbered `from` or higher.
     pub(super) fn stamp(&mut self, from: u64, generation: i32) {
-        for (at, _) in self.dirty.iter().filter(|(_, sequence)| *sequence >= from) {
-            let facts =
-                self.partitions.get_mut(at).into_iter().flat_map(|facts| facts.iter_mut().rev());
-            let new = facts.take_while(|fact| fact.sequence >= from);
+        for (at, ..) in self.dirty.iter().filter(|(_, sequence, _)| *sequence >= from) {
+            let Some(history) = self.partitions.get_mut(at) else { continue };
+            let mut facts: Vec<PlainFact> = history.plain_facts().collect();
+            let new = facts.iter_mut().rev().take_while(|fact| fact.sequence >= from);
             new.for_each(|fact| fact.generation = generation);
+            history.replace(facts);
         }
     }
 
     /// All facts, partition by partition, oldest first.
-    pub fn iter(&self) -> impl Iterator<Item = (TopicPartition, &LedgerFact)> {
-        self.partitions.iter().flat_map(|(at, facts)| facts.iter().map(move |fact| (*at, fact)))
+    pub fn iter(&self) -> impl Iterator<Item = (TopicPartition, LedgerFact)> {
+        self.partitions.iter().flat_map(|(at, history)| history.facts().map(|fact| (*at, fact)))
     }
 
     /// The facts of one partition, oldest first.
-    pub fn of(&self, at: TopicPartition) -> impl Iterator<Item = &LedgerFact> {
-        self.partitions.get(&at).into_iter().flatten()
+    pub fn of(&self, at: TopicPartition) -> impl Iterator<Item = LedgerFact> {
+        self.partitions.get(&at).into_iter().flat_map(History::facts)
     }
 
-    /// Returns up to `limit` facts in sequence order, starting at `from`. The cost depends on the
-    /// number of partitions and the page size, not on the total number of facts.
+    /// Returns up to `limit` facts in sequence order, starting at `from`.
     #[must_use]
-    pub fn page(&self, from: u64, limit: usize) -> Vec<(TopicPartition, &LedgerFact)> {
+    pub fn page(&self, from: u64, limit: usize) -> Vec<(TopicPartition, LedgerFact)> {
         // Each partition's facts are sorted, so a k-way merge yields the overall order.
-        let later = self.partitions.iter().map(|(at, facts)| {
-            let before = facts.partition_point(|fact| fact.sequence < from);
-            (*at, facts.range(before..).peekable())
+        let later = self.partitions.iter().map(|(at, history)| {
+            let facts = history.plain_facts().skip_while(|fact| fact.sequence < from);
+            (*at, history, facts.peekable())
         });
         let mut left: Vec<_> = later.collect();
         let first = left
             .iter_mut()
             .enumerate()
-            .filter_map(|(index, (_, facts))| Some(Reverse((facts.peek()?.sequence, index))));
+            .filter_map(|(index, (.., facts))| Some(Reverse((facts.peek()?.sequence, index))));
         let mut firsts: BinaryHeap<_> = first.collect();
         let mut page = Vec::new();
         while page.len() < limit
             && let Some(Reverse((_, index))) = firsts.pop()
         {
-            let Some((at, facts)) = left.get_mut(index) else { break };
-            page.extend(facts.next().map(|fact| (*at, fact)));
+            let Some((at, history, facts)) = left.get_mut(index) else { break };
+            page.extend(facts.next().and_then(|fact| Some((*at, history.with_author(&fact)?))));
             firsts.extend(facts.peek().map(|fact| Reverse((fact.sequence, index))));
         }
         page
@@ -204,57 +198,58 @@ impl Ledger {
     /// Returns the time since which no fact was folded or evicted.
     #[must_use]
     pub fn exact_since_ms(&self) -> i64 {
-        let cut = self.cut.iter().filter_map(|at| self.partitions.get(at)?.front());
-        let cut = cut.map(|fact| fact.first_time_ms).max();
-        self.folded.values().copied().max().max(cut).unwrap_or(0)
+        let each = self.partitions.values().filter_map(|history| {
+            let folded = history.plain_facts().filter(|fact| fact.count > 1);
+            let oldest = history.plain_facts().next().filter(|_| history.is_cut);
+            folded.map(|fact| fact.time_ms).max().max(oldest.map(|fact| fact.first_time_ms))
+        });
+        each.max().unwrap_or(0)
     }
 
     /// One fact.
     #[must_use]
-    pub fn get(&self, at: TopicPartition, sequence: u64) -> Option<&LedgerFact> {
-        self.partitions.get(&at)?.iter().find(|fact| fact.sequence == sequence)
+    pub fn get(&self, at: TopicPartition, sequence: u64) -> Option<LedgerFact> {
+        let history = self.partitions.get(&at)?;
+        history.with_author(&history.plain_facts().find(|fact| fact.sequence == sequence)?)
     }
 
     /// Returns a partition's committed offset at the given time.
     #[must_use]
     pub fn at_time(&self, at: TopicPartition, time_ms: i64) -> PastOffset {
-        let Some(facts) = self.partitions.get(&at) else { return PastOffset::Unknown };
-        let after = facts.iter().find(|fact| fact.time_ms > time_ms);
+        let Some(history) = self.partitions.get(&at) else { return PastOffset::Unknown };
+        let after = history.plain_facts().enumerate().find(|(_, fact)| fact.time_ms > time_ms);
         match after {
-            Some(fact) if fact.first_time_ms <= time_ms => PastOffset::NotAfter(fact.before),
-            Some(fact) if self.cut.contains(&at) && is_oldest(facts, fact) => PastOffset::Unknown,
-            Some(fact) => PastOffset::Exact(fact.before),
-            None => facts.back().map_or(PastOffset::Unknown, |last| PastOffset::Exact(last.after)),
+            Some((_, fact)) if fact.first_time_ms <= time_ms => PastOffset::NotAfter(fact.before),
+            Some((0, _)) if history.is_cut => PastOffset::Unknown,
+            Some((_, fact)) => PastOffset::Exact(fact.before),
+            None => {
+                let last = history.plain_facts().last();
+                last.map_or(PastOffset::Unknown, |last| PastOffset::Exact(last.after))
+            }
         }
     }
 
     /// Drops the facts of the partitions that match `goes`, when a topic or the group is deleted.
     pub(super) fn forget(&mut self, goes: impl Fn(TopicPartition) -> bool) {
         let dirty = &mut self.dirty;
-        self.partitions.retain(|at, facts| {
+        self.partitions.retain(|at, history| {
             let gone = goes(*at);
             if gone {
-                dirty.extend(facts.iter().map(|fact| (*at, fact.sequence)));
+                let facts = history.plain_facts();
+                dirty.extend(facts.map(|fact| (*at, fact.sequence, RowChange::Removed)));
             }
             !gone
         });
-        self.cut.retain(|at| !goes(*at));
-        self.folded.retain(|at, _| !goes(*at));
     }
 
     /// Restores a fact from its row. A partition's rows are loaded in order.
-    pub(crate) fn restore(&mut self, at: TopicPartition, mut fact: LedgerFact, cut: bool) {
+    pub(crate) fn restore(&mut self, at: TopicPartition, fact: &LedgerFact, cut: bool) {
         self.next = self.next.max(fact.sequence + 1);
-        if cut {
-            self.cut.insert(at);
-        }
-        if fact.count > 1 {
-            let last = self.folded.entry(at).or_insert(fact.time_ms);
-            *last = fact.time_ms.max(*last);
-        }
-        self.share_actor(at, &mut fact);
-        let facts = self.partitions.entry(at).or_insert_with(no_facts);
-        facts.push_back(fact);
+        let author = self.author_of(at, fact);
+        let history = self.partitions.entry(at).or_default();
+        history.is_cut |= cut;
+        let facts = history.followed_by(fact, author);
+        history.replace(facts);
     }
 
     /// The number of the next fact.
@@ -271,36 +266,30 @@ impl Ledger {
     /// Returns whether this is the partition's oldest remaining fact and earlier ones were evicted.
     #[must_use]
     pub fn is_cut_before(&self, at: TopicPartition, fact: &LedgerFact) -> bool {
-        self.cut.contains(&at) && self.partitions.get(&at).is_some_and(|all| is_oldest(all, fact))
+        let history = self.partitions.get(&at).filter(|history| history.is_cut);
+        let oldest = history.and_then(|history| history.plain_facts().next());
+        oldest.is_some_and(|oldest| oldest.sequence == fact.sequence)
     }
-}
-
-/// By default the first fact would take the room of four, and an idle group may never have more.
-fn no_facts() -> VecDeque<LedgerFact> {
-    VecDeque::with_capacity(1)
-}
-
-fn last_folded(facts: &VecDeque<LedgerFact>) -> Option<i64> {
-    facts.iter().filter(|fact| fact.count > 1).map(|fact| fact.time_ms).max()
-}
-
-fn is_oldest(facts: &VecDeque<LedgerFact>, fact: &LedgerFact) -> bool {
-    facts.front().is_some_and(|oldest| oldest.sequence == fact.sequence)
 }
 
 /// Folds the fact that has just left the newest `from_newest` into its predecessor, if the rules
 /// allow. Returns the sequences of the removed fact and the updated fact.
-fn fold(facts: &mut VecDeque<LedgerFact>, from_newest: usize, width_ms: i64) -> Option<(u64, u64)> {
+fn fold(
+    facts: &mut Vec<PlainFact>,
+    authors: &[Arc<Author>],
+    from_newest: usize,
+    width_ms: i64,
+) -> Option<(u64, u64)> {
     let later = facts.len().checked_sub(from_newest + 1)?;
     let earlier = later.checked_sub(1)?;
     let (one, two) = (facts.get(earlier)?, facts.get(later)?);
     let commits = one.kind == ChangeKind::Commit && two.kind == ChangeKind::Commit;
-    let same = one.actor == two.actor && one.generation == two.generation;
+    let same = one.author == two.author && one.generation == two.generation;
     let together = one.first_time_ms.div_euclid(width_ms) == two.time_ms.div_euclid(width_ms);
-    if !(commits && same && together && one.note.is_empty() && two.note.is_empty()) {
+    if !(commits && same && together && authors.get(one.author)?.note.is_empty()) {
         return None;
     }
-    let gone = facts.remove(later)?;
+    let gone = facts.remove(later);
     let kept = facts.get_mut(earlier)?;
     kept.after = gone.after;
     kept.time_ms = gone.time_ms;
@@ -343,7 +332,8 @@ mod tests {
             let kind = if number % 5 == 0 { ChangeKind::Reset } else { ChangeKind::Commit };
             ledger.record(at(i32::try_from(partition).unwrap()), commit(number * 700, kind));
         }
-        assert!(!ledger.cut.is_empty() && ledger.iter().any(|(_, fact)| fact.count > 1));
+        assert!(ledger.partitions.values().any(|history| history.is_cut));
+        assert!(ledger.iter().any(|(_, fact)| fact.count > 1));
         ledger
     }
 
@@ -385,10 +375,9 @@ mod tests {
         }
         let mut loaded = Ledger::default();
         for (at, fact) in ledger.iter() {
-            loaded.restore(at, fact.clone(), ledger.is_cut_before(at, fact));
+            loaded.restore(at, &fact, ledger.is_cut_before(at, &fact));
         }
         ledger.dirty.clear();
-        ledger.added.clear();
         assert_eq!(loaded, ledger);
         ledger.forget(|partition| partition == at(0));
         assert_eq!(ledger.exact_since_ms(), exact_since(&ledger));

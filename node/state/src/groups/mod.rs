@@ -16,15 +16,20 @@
 //! | `offset_changes` | commits, resets, undo, expiry, and their facts |
 //! | `pending` | the offsets of open transactions, and the hand-offs that wait for them |
 //! | `ledger` | every change of a committed offset |
+//! | `history` | the packed facts of one partition |
+//! | `summary` | what is known about a group without loading it |
+//! | `cache` | which groups are loaded, and which of them may be evicted |
 //! | `events` | the group's recent events |
 //! | `repeated_requests` | detection of retries that were already applied |
 
 pub mod assign;
+mod cache;
 mod client_assigned;
 pub mod command;
 pub mod events;
 pub mod group;
 mod handoff;
+pub(crate) mod history;
 pub mod holdings;
 pub mod ledger;
 mod membership;
@@ -33,12 +38,15 @@ mod pending;
 mod racks;
 mod repeated_requests;
 mod share;
+mod summary;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use assign::{Assignor, MemberId, TopicFacts};
+pub(crate) use cache::SavedRows;
+pub use cache::{GroupView, OffsetsView};
 pub use client_assigned::{
     ClassicJoin, ClassicMember, ClientAssigned, LeaderAssignment, MAX_GROUP_BYTES, MemberProtocol,
     MemberShare, RebalancePhase, RebalanceStep,
@@ -50,8 +58,10 @@ pub use group::{
 };
 use handoff::ChangeContext;
 pub use holdings::Holdings;
+use ledger::RowChange;
 pub use ledger::{ChangeKind, LedgerFact, PastOffset};
 pub use membership::MAX_MEMBERS;
+pub use summary::{FREE_METADATA_BYTES, GroupSummary, GroupTraits};
 use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::leader::LeaderId;
@@ -61,10 +71,16 @@ use super::reply::Refusal;
 /// The groups of a shard.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Groups {
-    /// By name. A group is here as long as it has members, offsets or history.
+    /// The loaded groups. A group exists as long as it has members, offsets or history.
     pub(crate) by_name: BTreeMap<String, Group>,
-    /// Committed offsets, by group.
+    /// The committed offsets of the loaded groups.
     pub(crate) offsets: Offsets,
+    /// The groups that are not loaded. Their content is only in their rows.
+    pub(crate) evicted: BTreeMap<Box<str>, GroupSummary>,
+    /// The packed rows that each loaded group had at the last drain.
+    pub(crate) saved: BTreeMap<String, SavedRows>,
+    /// Whether groups are drained as packed rows. Only then can they be evicted.
+    pub(crate) is_packed: bool,
     /// Number of groups ever created in this shard, which is the newest group's incarnation.
     pub(crate) made: i64,
     pub(crate) dirty: Dirty,
@@ -90,19 +106,18 @@ impl Dirty {
             self.events.entry(name.to_owned()).or_default().extend(events);
         }
         let facts = std::mem::take(&mut group.ledger.dirty);
-        let added = std::mem::take(&mut group.ledger.added);
         if facts.is_empty() {
             return;
         }
         let known = self.facts.entry(name.to_owned()).or_default();
-        for key in facts {
-            match known.entry(key) {
+        for (at, sequence, change) in facts {
+            match known.entry((at, sequence)) {
                 // Most commits of a busy group are folded before a drain, and need no row at all.
-                Entry::Occupied(it) if *it.get() && group.ledger.get(key.0, key.1).is_none() => {
+                Entry::Occupied(it) if *it.get() && change == RowChange::Removed => {
                     it.remove();
                 }
                 entry => {
-                    entry.or_insert(added.contains(&key.1));
+                    entry.or_insert(change == RowChange::Added);
                 }
             }
         }
@@ -192,6 +207,24 @@ impl Groups {
         self.dirty.history_of(name, &mut group);
         self.dirty.groups.insert(name.to_owned());
         Ok(Changed { notifies: true, ..Changed::default() })
+    }
+
+    /// Drops the offsets and facts of a deleted topic in some groups that have any. Returns their
+    /// number, which is below `most` once no such group is left.
+    pub(crate) fn forget_topic_in_some(&mut self, topic: TopicId, most: u32) -> u64 {
+        let names: Vec<String> = self.with_topic(topic, most).map(str::to_owned).collect();
+        for name in &names {
+            let mut partitions = self.offsets.partitions_of(name);
+            partitions.retain(|at| at.topic == topic);
+            if !partitions.is_empty() {
+                self.offsets.delete(name, &partitions);
+            }
+            let Some(group) = self.by_name.get_mut(name) else { continue };
+            group.ledger.forget(|at| at.topic == topic);
+            self.dirty.history_of(name, group);
+            self.dirty.groups.insert(name.clone());
+        }
+        names.len() as u64
     }
 
     /// Drops the offsets and facts of a deleted topic, so a new topic of the same name inherits

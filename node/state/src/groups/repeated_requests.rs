@@ -75,13 +75,13 @@ impl Group {
         };
         // Generation `since` also contains the fact that began this ownership: the previous owner's
         // final offset, or a reset.
-        let is_later = |fact: &&LedgerFact| {
+        let is_later = |fact: &LedgerFact| {
             fact.generation > since
                 || fact.generation == since && (fact.kind == ChangeKind::Commit || is_own(fact))
         };
         for fact in self.ledger.of(at).filter(is_later) {
-            if !is_own(fact) {
-                let is_known = !self.ledger.is_cut_before(at, fact);
+            if !is_own(&fact) {
+                let is_known = !self.ledger.is_cut_before(at, &fact);
                 return fact.before.filter(|_| is_known);
             }
             if fact.kind == ChangeKind::Handoff && fact.generation > since {

@@ -50,7 +50,7 @@ enum About {
 }
 
 impl ShardState {
-    /// Returns all rows in a deterministic order.
+    /// Returns all rows in a deterministic order, except for the packed rows of groups.
     pub fn into_rows(mut self) -> impl Iterator<Item = Vec<Row>> + Send {
         // Discard the pending dirty rows: the full listing includes them.
         self.drain_rows();
@@ -59,7 +59,10 @@ impl ShardState {
             let part: Vec<About> = all.by_ref().take(PART).collect();
             let is_last = part.is_empty();
             part.into_iter().for_each(|row| self.mark(row));
-            (!is_last).then(|| self.drain_rows())
+            let mut rows = self.drain_rows();
+            // Marking a pending offset has marked the summary of its group too.
+            rows.retain(|row| !super::is_packed(&row.key));
+            (!is_last).then_some(rows)
         })
     }
 
@@ -99,6 +102,9 @@ impl ShardState {
     }
 
     fn all_of_groups(&self, all: &mut Vec<About>) {
+        if self.groups.is_packed {
+            return all.extend((self.groups.made > 0).then_some(About::GroupsMade));
+        }
         for (name, partitions) in &self.groups.offsets.groups {
             all.extend(partitions.keys().map(|at| About::Offset(name.clone(), *at)));
         }

@@ -49,11 +49,14 @@ const PHASES: [RebalancePhase; 4] = [
     RebalancePhase::Stable,
 ];
 
-pub(super) fn drain(groups: &mut Groups, rows: &mut Vec<Row>) {
+pub(super) fn drain_counter(groups: &mut Groups, rows: &mut Vec<Row>) {
     if std::mem::take(&mut groups.dirty.made) {
         let key = KeyWriter::new(GROUPS).finish();
         rows.push(row(key, Some(GroupsRow { made: groups.made })));
     }
+}
+
+pub(super) fn drain(groups: &mut Groups, rows: &mut Vec<Row>) {
     let first = rows.len();
     for name in std::mem::take(&mut groups.dirty.groups) {
         let key = KeyWriter::new(GROUP).text(&name).finish();
@@ -62,7 +65,7 @@ pub(super) fn drain(groups: &mut Groups, rows: &mut Vec<Row>) {
     rows[first..].sort_by(|a, b| a.key.cmp(&b.key));
 }
 
-fn to_stored(group: &Group) -> GroupRow {
+pub(super) fn to_stored(group: &Group) -> GroupRow {
     GroupRow {
         incarnation: group.incarnation,
         generation: group.generation,
@@ -97,7 +100,7 @@ fn share(stored: &stored::StoredShareGroup) -> Result<ShareTopics, DecodeError> 
     Ok(ShareTopics { first_partitions: topics.collect::<Result<_, DecodeError>>()? })
 }
 
-fn stored_client_assigned(state: &ClientAssigned) -> stored::group_row::ClientAssigned {
+pub(super) fn stored_client_assigned(state: &ClientAssigned) -> stored::group_row::ClientAssigned {
     stored::group_row::ClientAssigned {
         protocol_type: state.protocol_type.clone(),
         phase: number_in(&PHASES, state.phase),
@@ -108,7 +111,9 @@ fn stored_client_assigned(state: &ClientAssigned) -> stored::group_row::ClientAs
     }
 }
 
-fn client_assigned(it: stored::group_row::ClientAssigned) -> Result<ClientAssigned, DecodeError> {
+pub(super) fn client_assigned(
+    it: stored::group_row::ClientAssigned,
+) -> Result<ClientAssigned, DecodeError> {
     Ok(ClientAssigned {
         protocol_type: it.protocol_type,
         phase: named_in(&PHASES, it.phase).ok_or(DecodeError::OutOfRange("phase"))?,
@@ -168,7 +173,7 @@ pub(super) fn load(groups: &mut Groups, key: &[u8], value: &[u8]) -> Result<(), 
     Ok(())
 }
 
-fn from_stored(stored: GroupRow) -> Result<Group, DecodeError> {
+pub(super) fn from_stored(stored: GroupRow) -> Result<Group, DecodeError> {
     let reason = |number| named_in(&REASONS, number).ok_or(DecodeError::OutOfRange("reason"));
     // Fencing epochs are made of both.
     if !(0..1 << 31).contains(&stored.incarnation) || stored.generation < 0 {

@@ -19,7 +19,7 @@ use crate::reply::Row;
 const EVENT: &str = "group event";
 const LEDGER: &str = "offset fact";
 /// Upper bound on event and fact numbers, which no real group reaches.
-const LAST_NUMBER: u64 = 1 << 62;
+pub(super) const LAST_NUMBER: u64 = 1 << 62;
 
 /// Ordered by the numbering of `waymark.v1.GroupEventKind`. One `Expelled` entry covers all causes.
 const KINDS: [EventKind; 18] = [
@@ -59,7 +59,7 @@ pub(super) fn drain(groups: &mut Groups, rows: &mut Vec<Row>) {
             let key = KeyWriter::new(FACT).text(&name).partition(at).uint64(number).finish();
             let fact = group.and_then(|group| Some((group, group.ledger.get(at, number)?)));
             let stored =
-                fact.map(|(group, fact)| stored_fact(fact, group.ledger.is_cut_before(at, fact)));
+                fact.map(|(group, fact)| stored_fact(&fact, group.ledger.is_cut_before(at, &fact)));
             rows.push(row(key, stored));
         }
     }
@@ -67,7 +67,7 @@ pub(super) fn drain(groups: &mut Groups, rows: &mut Vec<Row>) {
     rows[first..].sort_by(|a, b| a.key.cmp(&b.key));
 }
 
-fn stored_event(event: &Event) -> GroupEventRow {
+pub(super) fn stored_event(event: &Event) -> GroupEventRow {
     let (kind, expel_cause) = match event.kind {
         EventKind::Expelled(cause) => {
             (EventKind::Expelled(ExpelCause::Heartbeat), cause_number(cause))
@@ -93,7 +93,7 @@ fn stored_event(event: &Event) -> GroupEventRow {
     }
 }
 
-fn event(stored: GroupEventRow) -> Result<Event, DecodeError> {
+pub(super) fn event(stored: GroupEventRow) -> Result<Event, DecodeError> {
     let kind = match named_in(&KINDS, stored.kind) {
         Some(EventKind::Expelled(_)) => EventKind::Expelled(expel_cause(stored.expel_cause)?),
         Some(other) => other,
@@ -176,6 +176,6 @@ pub(super) fn load_fact(groups: &mut Groups, key: &[u8], value: &[u8]) -> Result
     let stored: OffsetFactRow = read(LEDGER, value)?;
     let cut = stored.cut_before && !waymark_node_base::mutants::planted!("ledger-forgets-its-end");
     let fact = fact(stored, number).map_err(|source| RowError::Value { family: LEDGER, source })?;
-    group(groups, name, LEDGER)?.ledger.restore(at, fact, cut);
+    group(groups, name, LEDGER)?.ledger.restore(at, &fact, cut);
     Ok(())
 }

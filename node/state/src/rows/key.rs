@@ -53,6 +53,8 @@ pub(super) const MOVE_RECORD: u8 = 48;
 pub(super) const CARRIED_ROW: u8 = 49;
 pub(super) const PARTITION_MOVES: u8 = 50;
 pub(super) const PLACEMENT: u8 = 51;
+pub(super) const GROUP_SUMMARY: u8 = 52;
+pub(super) const GROUP_CONTENT: u8 = 53;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

@@ -45,6 +45,11 @@
 //! | 49 | topic, partition, a key | a row of a hidden copy | until that is installed or dropped |
 //! | 50 | topic, partition | its running and its queued move | shard 0, until they end |
 //! | 51 | – | the placed shards, and the throttle | shard 0, while there is either |
+//! | 52 | group | its summary | until the group is deleted |
+//! | 53 | group | its members, holdings and events | until the group is deleted |
+//! | 53 | group, topic, first partition | a page of offsets, with their history | while it has either |
+//!
+//! The packed rows 52 and 53 take the place of 4, 10, 11 and 12 once `offsets-table` is active.
 //!
 //! Tags from 64 upward are reserved for other layers.
 
@@ -58,11 +63,14 @@ mod deleted;
 mod features;
 mod group;
 mod group_history;
+mod group_summary;
 mod incarnations;
 mod key;
 mod leaders;
 mod move_record;
 mod offset;
+mod packed_group;
+mod packed_keys;
 mod pairing;
 mod partition;
 mod partition_moves;
@@ -78,6 +86,12 @@ mod topology;
 mod transactions;
 
 pub use bundle::bundle_of;
+pub use group_summary::read_summary;
+pub use packed_group::UnpackedGroup;
+pub use packed_keys::{
+    CONTENT_PREFIX, PackedKey, RowChecksum, SUMMARY_PREFIX, content_prefix, is_packed,
+    is_unpacked_group,
+};
 pub use partition::{PartitionExtent, RememberedDamage, damage_of};
 use waymark_proto::ids::ShardId;
 
@@ -127,6 +141,10 @@ impl ShardState {
         leaders::drain(&mut self.leaders, &mut rows);
         partition::drain(&mut self.partitions, &mut rows);
         producer::drain(&mut self.partitions, &mut rows);
+        let mut packed = Vec::new();
+        if self.groups.is_packed {
+            packed_group::drain(&mut self.groups, &mut packed);
+        }
         offset::drain(&mut self.groups.offsets, &mut rows);
         if let Some(state) = &mut self.catalog {
             catalog::drain(state, &mut rows);
@@ -134,6 +152,7 @@ impl ShardState {
             shard_entry::drain(state, &mut rows);
         }
         deleted::drain(&mut self.deleted, &mut rows);
+        group::drain_counter(&mut self.groups, &mut rows);
         group::drain(&mut self.groups, &mut rows);
         group_history::drain(&mut self.groups, &mut rows);
         if let Some(state) = &mut self.catalog {
@@ -156,10 +175,12 @@ impl ShardState {
             // Access control has a second range of tags, above all others.
             rows.sort_by(|one, other| one.key.cmp(&other.key));
         }
+        rows.append(&mut packed);
         rows
     }
 
-    /// Rebuilds a state from the latest value of every row ever drained, given in any order.
+    /// Rebuilds a state from the latest value of every row ever drained, given in any order. A
+    /// group of which only the summary is given counts as evicted.
     ///
     /// # Errors
     /// When a row is not one that a state of this version writes.
@@ -168,9 +189,12 @@ impl ShardState {
         // By key: partitions come before their producers, the root before its topics.
         let mut sorted: Vec<&(Vec<u8>, Vec<u8>)> = rows.iter().collect();
         sorted.sort();
-        for (key, value) in sorted {
+        let is_content = |row: &&(Vec<u8>, Vec<u8>)| row.0.first() == Some(&key::GROUP_CONTENT);
+        let (contents, others): (Vec<_>, Vec<_>) = sorted.into_iter().partition(is_content);
+        for (key, value) in others {
             state.load_row(key, value)?;
         }
+        packed_group::load_all(&mut state.groups, &contents)?;
         if let Some(catalog) = &mut state.catalog {
             shard_entry::complete(catalog);
         }
@@ -190,6 +214,7 @@ impl ShardState {
             (key::GROUPS, _) => group::load_counter(&mut self.groups, key, value),
             (key::GROUP, _) => group::load(&mut self.groups, key, value),
             (key::GROUP_EVENT, _) => group_history::load_event(&mut self.groups, key, value),
+            (key::GROUP_SUMMARY, _) => group_summary::load(&mut self.groups, key, value),
             (key::FACT, _) => group_history::load_fact(&mut self.groups, key, value),
             (key::TRANSACTIONAL_ID..=key::PENDING_OFFSETS, _) => {
                 transactions::load(self, *tag, key, value)

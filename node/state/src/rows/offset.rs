@@ -30,7 +30,7 @@ pub(super) fn drain(offsets: &mut Offsets, rows: &mut Vec<Row>) {
     rows[first..].sort_by(|a, b| a.key.cmp(&b.key));
 }
 
-fn to_stored(offset: &CommittedOffset) -> OffsetRow {
+pub(super) fn to_stored(offset: &CommittedOffset) -> OffsetRow {
     OffsetRow {
         offset: offset.offset,
         leader_epoch: offset.leader_epoch,
@@ -46,8 +46,13 @@ fn to_stored(offset: &CommittedOffset) -> OffsetRow {
 
 pub(super) fn load(offsets: &mut Offsets, key: &[u8], value: &[u8]) -> Result<(), RowError> {
     let (group, at) = read_key(FAMILY, key, |key| Ok((key.text()?, key.partition()?)))?;
-    let message: OffsetRow = read(FAMILY, value)?;
-    let offset = CommittedOffset {
+    let offset = from_stored(read(FAMILY, value)?);
+    offsets.groups.entry(group.to_owned()).or_default().insert(at, Box::new(offset));
+    Ok(())
+}
+
+pub(super) fn from_stored(message: OffsetRow) -> CommittedOffset {
+    CommittedOffset {
         offset: message.offset,
         leader_epoch: message.leader_epoch,
         metadata: message.metadata,
@@ -57,7 +62,5 @@ pub(super) fn load(offsets: &mut Offsets, key: &[u8], value: &[u8]) -> Result<()
         member: message.member_id,
         highest_seq: message.highest_seq,
         origin: message.origin.map(origin),
-    };
-    offsets.groups.entry(group.to_owned()).or_default().insert(at, Box::new(offset));
-    Ok(())
+    }
 }

@@ -1,11 +1,14 @@
 //! Read-only queries of a shard's state.
 
+use std::borrow::Cow;
+
 use waymark_proto::ids::{ShardId, TopicPartition};
 
-use super::ShardState;
+use super::{NotLoaded, ShardState};
 use crate::catalog::Catalog;
-use crate::groups::Group;
+use crate::groups::{Group, GroupSummary, GroupView, OffsetsView};
 use crate::leader::LeaderId;
+#[cfg(test)]
 use crate::offsets::CommittedOffset;
 use crate::partition::{EpochEnd, PartitionView};
 use crate::producer::Producer;
@@ -61,18 +64,6 @@ impl ShardState {
         )
     }
 
-    /// A group's progress in one partition; `None`: never committed.
-    #[must_use]
-    pub fn committed(&self, group: &str, at: TopicPartition) -> Option<&CommittedOffset> {
-        self.stored_commit(group, at).filter(|stored| stored.is_position())
-    }
-
-    /// Like [`ShardState::committed`], but also a negative offset of Kafka's clients.
-    #[must_use]
-    pub fn stored_commit(&self, group: &str, at: TopicPartition) -> Option<&CommittedOffset> {
-        self.groups.offsets.groups.get(group)?.get(&at).map(Box::as_ref)
-    }
-
     /// The groups with pending offsets, each with their number.
     pub fn pending_offset_counts(&self) -> impl Iterator<Item = (&str, usize)> {
         let groups = self.groups.offsets.pending.groups.iter();
@@ -81,37 +72,90 @@ impl ShardState {
         })
     }
 
-    /// All of a group's progress, in the order of partitions.
-    pub fn group_offsets(
-        &self,
-        group: &str,
-    ) -> impl Iterator<Item = (TopicPartition, &CommittedOffset)> {
-        self.group_commits(group).filter(|(_, stored)| stored.is_position())
-    }
-
-    /// Like [`ShardState::group_offsets`], but with the negative offsets of Kafka's clients.
-    pub fn group_commits(
-        &self,
-        group: &str,
-    ) -> impl Iterator<Item = (TopicPartition, &CommittedOffset)> {
-        let offsets = &self.groups.offsets.groups;
-        offsets.get(group).into_iter().flatten().map(|(at, offset)| (*at, &**offset))
-    }
-
-    /// Groups of this shard, in the order of their names.
-    pub fn groups(&self) -> impl Iterator<Item = (&str, &Group)> {
-        self.groups.by_name.iter().map(|(name, group)| (name.as_str(), group))
-    }
-
-    /// One group.
+    /// Returns a group if it has members or is a share group. Such a group is always loaded.
     #[must_use]
-    pub fn group(&self, name: &str) -> Option<&Group> {
-        self.groups.by_name.get(name)
+    pub fn active_group(&self, name: &str) -> Option<&Group> {
+        self.groups.by_name.get(name).filter(|group| group.is_active())
+    }
+
+    /// Returns the committed offsets of a group that has members or is a share group.
+    #[must_use]
+    pub fn active_offsets(&self, name: &str) -> OffsetsView<'_> {
+        self.active_group(name).map(|_| self.groups.offsets_of(name)).unwrap_or_default()
+    }
+
+    /// Returns the groups that have members or are share groups, in the order of their names.
+    pub fn active_groups(&self) -> impl Iterator<Item = (&str, &Group)> {
+        let loaded = self.groups.by_name.iter().map(|(name, group)| (name.as_str(), group));
+        loaded.filter(|(_, group)| group.is_active())
+    }
+
+    /// Returns any group with its offsets, or `None` if it does not exist.
+    ///
+    /// # Errors
+    /// If the group is evicted.
+    pub fn loaded_group(&self, name: &str) -> Result<Option<GroupView<'_>>, NotLoaded> {
+        self.not_loaded(name).map_or_else(|| Ok(self.groups.view(name)), Err)
+    }
+
+    /// Returns whether a group exists, loaded or not.
+    #[must_use]
+    pub fn has_group(&self, name: &str) -> bool {
+        self.groups.by_name.contains_key(name) || self.groups.evicted.contains_key(name)
+    }
+
+    /// Returns the number of groups, loaded or not.
+    #[must_use]
+    pub fn group_count(&self) -> usize {
+        self.groups.by_name.len() + self.groups.evicted.len()
+    }
+
+    /// Returns the principal that has probably created a group, loaded or not.
+    #[must_use]
+    pub fn group_creator(&self, name: &str) -> Option<&str> {
+        let evicted = || self.groups.evicted.get(name).map(|summary| &*summary.traits.creator);
+        self.groups.by_name.get(name).map(Group::creator).or_else(evicted)
+    }
+
+    /// Returns the summary of a group, loaded or not.
+    #[must_use]
+    pub fn group_summary(&self, name: &str) -> Option<Cow<'_, GroupSummary>> {
+        self.groups.summary(name)
+    }
+
+    /// Returns the summaries of all groups whose names follow `after`, in the order of their names.
+    /// A shard may have very many, so a caller that holds the state's lock takes a slice at a time.
+    pub fn group_summaries<'a>(
+        &'a self,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = (&'a str, Cow<'a, GroupSummary>)> + use<'a> {
+        self.groups.names(after).filter_map(|(name, evicted)| {
+            Some((name, evicted.map(Cow::Borrowed).or_else(|| self.groups.summary(name))?))
+        })
     }
 
     /// The catalog; only shard 0 has one.
     #[must_use]
     pub fn catalog(&self) -> Option<&Catalog> {
         self.catalog.as_ref()
+    }
+}
+
+/// Shortcuts for tests in which no group is evicted.
+#[cfg(test)]
+impl ShardState {
+    pub(crate) fn group(&self, name: &str) -> Option<&Group> {
+        self.loaded_group(name).expect("no group is evicted").map(|view| view.group)
+    }
+
+    pub(crate) fn committed(&self, group: &str, at: TopicPartition) -> Option<&CommittedOffset> {
+        self.groups.offsets_of(group).position(at)
+    }
+
+    pub(crate) fn group_offsets(
+        &self,
+        group: &str,
+    ) -> impl Iterator<Item = (TopicPartition, &CommittedOffset)> {
+        self.groups.offsets_of(group).positions()
     }
 }

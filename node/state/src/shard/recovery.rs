@@ -31,6 +31,11 @@ fn skip_fencing_epochs(groups: &mut Groups, skipped: u32) {
         group.generation = group.generation.saturating_add_unsigned(skipped);
         groups.dirty.groups.insert(name.clone());
     }
+    // The summary's row holds the generation, so that no group has to be loaded for this.
+    for (name, summary) in &mut groups.evicted {
+        summary.generation = summary.generation.saturating_add_unsigned(skipped);
+        groups.dirty.groups.insert(name.to_string());
+    }
 }
 
 /// Clients ignore older metadata, and partitions older settings. Records name schemas by ids.

@@ -364,6 +364,8 @@ fn of_shard() -> impl Strategy<Value = Command> {
             Command::DeleteOffsets { group, partitions, time_ms: 5, actor: Actor::default() }
         }),
         1 => any_topic().prop_map(|topic| Command::ForgetTopic { topic }),
+        1 => (any_topic(), 0_u32..3)
+            .prop_map(|(topic, groups)| Command::ForgetTopicInSome { topic, groups }),
     ]
 }
 

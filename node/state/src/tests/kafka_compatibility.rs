@@ -146,7 +146,8 @@ fn after_a_negative_commit() -> ShardState {
 #[test]
 fn a_negative_commit_is_stored_and_counts_as_none() {
     let state = after_a_negative_commit();
-    let stored: Vec<i64> = state.group_commits("g").map(|(_, commit)| commit.offset).collect();
+    let stored: Vec<i64> =
+        state.groups.offsets_of("g").commits().map(|(_, commit)| commit.offset).collect();
     assert_eq!(stored, [-2]);
     assert_eq!((state.committed("g", at()), state.group_offsets("g").count()), (None, 0));
     let group = state.group("g").unwrap();

@@ -19,6 +19,7 @@ mod arbitrary_tiering;
 mod arbitrary_topology;
 mod arbitrary_transactions;
 mod effects;
+mod eviction;
 mod kafka_compatibility;
 mod shares;
 mod transactions;
@@ -251,7 +252,8 @@ fn is_stopped_by_later_entries() -> bool {
         let mut state = ShardState::new(ShardId::CATALOG);
         let at = EntryAt { index: 5, term: 7, leader: Default::default() };
         let stopped = state.apply_encoded(at, entry, Features::all());
-        stopped.is_err_and(|later| later.index == 5) && state == ShardState::new(ShardId::CATALOG)
+        matches!(stopped, Err(crate::NotApplied::Later(later)) if later.index == 5)
+            && state == ShardState::new(ShardId::CATALOG)
     })
 }
 

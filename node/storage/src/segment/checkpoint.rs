@@ -8,12 +8,13 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use waymark_macros::boxed;
 use waymark_node_base::mutants;
-use waymark_node_state::rows::PartitionExtent;
+use waymark_node_state::Row;
+use waymark_node_state::rows::{PartitionExtent, SUMMARY_PREFIX, is_packed};
 use waymark_proto::ids::{ReplicaKey, TopicPartition};
 
 use super::damage::ASIDE;
 use super::key::SegmentKey;
-use super::manifest::{self, FileExtent, Files, Manifest, ManifestRows};
+use super::manifest::{self, FileExtent, Files, Manifest, ManifestRows, ROW_FILES};
 use super::partition::{PartitionSegments, Segment};
 use super::references::{Companion, companion};
 use super::removal::Extents;
@@ -25,6 +26,7 @@ use super::write::WritePass;
 use crate::disk::OpenMode;
 use crate::raft_record::LogId;
 use crate::shard_store::{Checkpoint, Cut, StoreError};
+use crate::tables::Rows;
 
 impl ReplicaStore {
     /// Loads the checkpoint and truncates all files to it (S5).
@@ -48,16 +50,18 @@ impl ReplicaStore {
             // log may be purged up to this checkpoint.
             replica.sync_folders().await.map_err(io_error(&replica.checkpoint_path()))?;
         }
-        let (checkpoint, rows, files) = match loaded {
-            Some(loaded) => (Some(loaded.checkpoint), loaded.rows, loaded.files),
-            None => (None, ManifestRows::new(), Files::new()),
+        let groups = loaded.as_ref().map(Manifest::group_rows).unwrap_or_default();
+        let groups = replica.open_groups(groups).await?;
+        let (checkpoint, files) = match loaded {
+            Some(loaded) => (Some(loaded.checkpoint), loaded.files),
+            None => (None, Files::new()),
         };
         let unfinished = replica.unfinished_pull(checkpoint.as_ref()).await?;
-        replica.refill(&rows)?;
         {
             let mut known = replica.known();
             known.partitions = segments_of(&files);
             known.checkpoint = checkpoint;
+            known.groups = Arc::new(groups);
         }
         let pulled = unfinished.as_ref().map(|manifest| &manifest.files);
         replica.cut_back(&files, pulled.unwrap_or(&Files::new())).await?;
@@ -180,15 +184,11 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// Returns all rows of the checkpoint, sorted by key. The state is rebuilt from them.
+    /// Returns the rows in the checkpoint's own file, sorted by key.
     #[must_use]
-    pub fn checkpoint_rows(&self) -> ManifestRows {
-        let newest = self.checkpoint();
-        // The checkpoint in memory has been decoded before, so decoding cannot fail.
-        newest
-            .and_then(|checkpoint| manifest::decode(checkpoint.encoded).ok())
-            .map(|manifest| manifest.rows)
-            .unwrap_or_default()
+    pub fn checkpoint_rows(&self) -> Rows {
+        let rows = rows_of(self.checkpoint()).into_iter();
+        rows.map(|row| (row.key.into(), row.value.into())).collect()
     }
 
     /// Makes a cut durable (S6): writes and syncs the replica's pending segment data, then writes
@@ -196,11 +196,34 @@ impl ReplicaStore {
     /// journal's barrier. Finally removes files that no checkpoint lists and no pull holds (S7).
     ///
     /// # Errors
-    /// On an I/O error. The previous checkpoint remains valid.
+    /// On an I/O error, or if a merge meets a damaged row file. The previous checkpoint remains
+    /// valid.
     #[boxed]
     pub async fn write_checkpoint(self: &Arc<Self>, cut: Cut) -> Result<Checkpoint, StoreError> {
+        self.write_counted(cut, None).await
+    }
+
+    /// Like [`Self::write_checkpoint`], but replaces all row files. `summaries` has the row of
+    /// every group's summary at the cut.
+    ///
+    /// # Errors
+    /// Also with [`StoreError::Damaged`], if neither the tables nor the row files have a group.
+    #[boxed]
+    pub async fn repair_checkpoint(
+        self: &Arc<Self>,
+        cut: Cut,
+        summaries: Vec<Row>,
+    ) -> Result<Checkpoint, StoreError> {
+        self.write_counted(cut, Some(summaries)).await
+    }
+
+    async fn write_counted(
+        self: &Arc<Self>,
+        cut: Cut,
+        summaries: Option<Vec<Row>>,
+    ) -> Result<Checkpoint, StoreError> {
         let began = Instant::now();
-        let written = self.write_cut(cut).await;
+        let written = self.write_cut(cut, summaries).await;
         match &written {
             Ok(_) => self.context.stats.checkpoints.observe(began.elapsed()),
             Err(_) => self.context.stats.failed_checkpoints.one(),
@@ -208,25 +231,44 @@ impl ReplicaStore {
         written
     }
 
-    async fn write_cut(self: &Arc<Self>, mut cut: Cut) -> Result<Checkpoint, StoreError> {
+    async fn write_cut(
+        self: &Arc<Self>,
+        mut cut: Cut,
+        summaries: Option<Vec<Row>>,
+    ) -> Result<Checkpoint, StoreError> {
         self.context.trusted()?;
+        let (index, compute) = (cut.applied.index, self.context.tables.compute());
+        let lost = usize::from(mutants::planted!("table-row-lost") && cut.rows.len() > 1);
+        let changes = cut.rows.split_off(lost);
+        let is_content = |row: &&Row| is_packed(&row.key) && !row.key.starts_with(SUMMARY_PREFIX);
+        let contents = changes.iter().filter(is_content).cloned().collect();
+        self.context.write_table(self.key, contents).await;
+        let previous = self.checkpoint();
+        let (packed, mut rows): (ManifestRows, ManifestRows) = {
+            let changed = move || manifest::with_changes(rows_of(previous), changes).into_iter();
+            compute.run(move || changed().partition(|row| is_packed(&row.key))).await
+        };
+        let groups = self.flush_groups(packed, index, summaries).await?;
         let turn = self.turn_to_prepare().await;
         self.write_waiting(WritePass::ALL).await?;
-        let lost = usize::from(mutants::planted!("table-row-lost") && cut.rows.len() > 1);
-        cut.rows.drain(..lost);
-        let rows = self.changed_rows(std::mem::take(&mut cut.rows)).await?;
         let extents: Extents =
-            rows.iter().filter_map(|(key, value)| extent_of(key, value)).collect();
-        let files = self.files_of(&extents, cut.applied.index);
+            rows.iter().filter_map(|row| extent_of(&row.key, &row.value)).collect();
+        let mut files = self.files_of(&extents, index);
+        if !groups.files.is_empty() {
+            files.insert(ROW_FILES, groups.files.iter().map(|file| file.extent).collect());
+        }
         if let Some(turn) = turn {
             self.until_all_are_prepared(turn).await;
         }
         if !mutants::planted!("checkpoint-without-sync") {
             self.sync().await?;
         }
-        let encoded = manifest::encode(self.key, &cut, rows, &files);
+        rows.extend(groups.newest.iter().cloned());
+        let key = self.key;
+        let encoded = compute.run(move || manifest::encode(key, &cut, rows, &files)).await;
         let checkpoint = self.publish(encoded).await?;
-        self.retire(&extents, cut.applied.index).await;
+        self.adopt_groups(groups);
+        self.retire(&extents, index).await;
         Ok(checkpoint)
     }
 
@@ -242,7 +284,7 @@ impl ReplicaStore {
         let _turn = self.publishing.lock().await;
         self.publish_in_turn(&encoded).await?;
         let damaged = |error: manifest::Unreadable| error.at(self.checkpoint_path());
-        let (checkpoint, ..) = manifest::decode_in_place(encoded).map_err(damaged)?;
+        let checkpoint = manifest::decode(encoded).map_err(damaged)?.checkpoint;
         self.known().checkpoint = Some(checkpoint.clone());
         Ok(checkpoint)
     }
@@ -271,6 +313,12 @@ impl ReplicaStore {
         };
         write.await.map_err(io_error(path))
     }
+}
+
+fn rows_of(checkpoint: Option<Checkpoint>) -> ManifestRows {
+    // The checkpoint in memory has been decoded before, so decoding cannot fail.
+    let manifest = checkpoint.and_then(|checkpoint| manifest::decode(checkpoint.encoded).ok());
+    manifest.map(|manifest| manifest.rows).unwrap_or_default()
 }
 
 fn extent_of(key: &[u8], value: &[u8]) -> Option<(TopicPartition, PartitionExtent)> {

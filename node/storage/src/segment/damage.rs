@@ -5,6 +5,7 @@ use waymark_proto::ids::TopicPartition;
 
 use super::frame::HEAD;
 use super::key::SegmentKey;
+use super::manifest::ROW_FILES;
 use super::partition::Segment;
 use super::replica::{ReplicaStore, io_error};
 use super::walk::Flaw;
@@ -35,6 +36,10 @@ impl Segment {
 impl ReplicaStore {
     /// Records a flaw and requests a repair, if the segment still exists.
     pub(super) fn note_damage(&self, key: SegmentKey, flaw: Flaw) {
+        if key.at == ROW_FILES {
+            // No peer has the same file, so it is not repaired as a segment is.
+            return self.note_row_damage(key, flaw.position, &flaw.what);
+        }
         let noted = {
             let mut known = self.known();
             let segment = known.segment(key);

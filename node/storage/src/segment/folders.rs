@@ -9,7 +9,6 @@ use waymark_proto::ids::{PartitionId, ReplicaKey, TopicPartition};
 
 use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
-use super::rows::refused;
 use super::store_context::StoreContext;
 use crate::disk::{FREED_PER_STEP, OpenMode, PAUSE_PER_STEP};
 use crate::shard_store::StoreError;
@@ -24,7 +23,7 @@ fn folder_of(key: ReplicaKey) -> String {
 impl StoreContext {
     /// Removes the folder and the rows of a replica that is not open.
     pub(crate) async fn remove_replica(&self, key: ReplicaKey) -> Result<(), StoreError> {
-        self.tables.clear_shard(key).map_err(refused)?;
+        self.clear_table(key).await;
         let folder = folder_of(key);
         self.disk.remove_dir(&folder).await.map_err(io_error(&folder))?;
         self.sync_names_in(SHARDS).await.map(drop).map_err(io_error(SHARDS))
@@ -109,7 +108,6 @@ impl ReplicaStore {
     pub(crate) async fn end(&self) {
         let _turn = self.io.lock().await;
         let _publishing = self.publishing.lock().await;
-        self.until_rows_are_changed().await;
         *self.ended.lock().await = true;
         self.forget_partitions();
         let references = std::mem::take(&mut self.known().references);

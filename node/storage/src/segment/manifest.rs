@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
+use waymark_node_state::Row;
+use waymark_node_state::rows::{is_packed, is_unpacked_group};
 use waymark_proto::ids::{
     NodeId, PartitionId, ReplicaId, ReplicaKey, ShardId, TopicId, TopicPartition,
 };
@@ -16,10 +18,17 @@ use super::key::SegmentKey;
 use crate::raft_record::LogId;
 use crate::shard_store::{Checkpoint, Cut, StoreError};
 
+/// The partition whose segments are the row files. The ids of real topics are random.
+pub(super) const ROW_FILES: TopicPartition =
+    TopicPartition { topic: TopicId(*b"waymark:row-file"), partition: PartitionId(0) };
+
 const FORMAT: u32 = 1;
 /// Adds generations. Only a shard with rewritten segments writes it, so that the others stay
 /// readable for programs without the feature `compaction`.
 const FORMAT_WITH_GENERATIONS: u32 = 2;
+/// Adds packed rows and row files. Only a shard that has any writes it, once `offsets-table` is
+/// active.
+const FORMAT_WITH_PACKED_ROWS: u32 = 3;
 const CRC: usize = 4;
 
 /// A segment up to the cut.
@@ -40,8 +49,8 @@ impl FileExtent {
     }
 }
 
-/// All rows of a shard, sorted by key.
-pub(super) type ManifestRows = Vec<(Vec<u8>, Vec<u8>)>;
+/// The rows of a shard that are not in row files, sorted by key.
+pub(super) type ManifestRows = Vec<StoredRow>;
 /// The files of each partition: its log, oldest first, and then an unfinished rewrite.
 pub(super) type Files = BTreeMap<TopicPartition, Vec<FileExtent>>;
 
@@ -73,6 +82,21 @@ fn replica(stored: StoredReplica) -> ReplicaId {
     ReplicaId { node: NodeId(stored.node), incarnation: stored.incarnation }
 }
 
+/// Applies changes to rows. A deleted packed row stays with an empty value, because a row file may
+/// still have it. The first packed rows hold all groups, and so replace the unpacked ones.
+pub(super) fn with_changes(rows: ManifestRows, changes: Vec<Row>) -> ManifestRows {
+    let is_packing = changes.iter().any(|row| is_packed(&row.key));
+    let mut rows: BTreeMap<Bytes, Bytes> = rows.into_iter().map(|it| (it.key, it.value)).collect();
+    for Row { key, value } in changes {
+        match value.or_else(|| is_packed(&key).then(Vec::new)) {
+            Some(value) => rows.insert(key.into(), value.into()),
+            None => rows.remove(&key[..]),
+        };
+    }
+    let kept = rows.into_iter().filter(|(key, _)| !(is_packing && is_unpacked_group(key)));
+    kept.map(|(key, value)| StoredRow { key, value }).collect()
+}
+
 /// Encodes a cut. The store knows the replica's incarnation but not its node, which is left 0.
 pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: ManifestRows, files: &Files) -> Bytes {
     let segment = |file: &FileExtent| StoredSegment {
@@ -85,9 +109,14 @@ pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: ManifestRows, files: &Fil
         unfinished: file.unfinished,
     };
     let has_generations = files.values().flatten().any(|file| file.generation > 0);
-    let row = |(key, value): (Vec<u8>, Vec<u8>)| StoredRow { key: key.into(), value: value.into() };
+    let has_packed_rows =
+        files.contains_key(&ROW_FILES) || rows.iter().any(|row| is_packed(&row.key));
     let message = StoredCheckpoint {
-        format_version: if has_generations { FORMAT_WITH_GENERATIONS } else { FORMAT },
+        format_version: match (has_packed_rows, has_generations) {
+            (true, _) => FORMAT_WITH_PACKED_ROWS,
+            (false, true) => FORMAT_WITH_GENERATIONS,
+            (false, false) => FORMAT,
+        },
         shard: key.shard.0,
         replica: Some(StoredReplica { node: 0, incarnation: key.incarnation }),
         applied: Some(StoredLogId {
@@ -96,7 +125,7 @@ pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: ManifestRows, files: &Fil
             index: cut.applied.index,
         }),
         membership: cut.membership.clone(),
-        rows: rows.into_iter().map(row).collect(),
+        rows,
         files: files
             .iter()
             .map(|(at, segments)| StoredPartitionFiles {
@@ -109,20 +138,11 @@ pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: ManifestRows, files: &Fil
     message.encode_to_vec().into()
 }
 
-/// Decodes a checkpoint.
+/// Decodes a checkpoint. Its rows share the encoded bytes.
 pub(super) fn decode(encoded: Bytes) -> Result<Manifest, Unreadable> {
-    let (checkpoint, rows, files) = decode_in_place(encoded)?;
-    let rows = rows.into_iter().map(|row| (row.key.into(), row.value.into())).collect();
-    Ok(Manifest { checkpoint, rows, files })
-}
-
-/// Decodes a checkpoint without a copy of its rows, of which a shard may have very many.
-pub(super) fn decode_in_place(
-    encoded: Bytes,
-) -> Result<(Checkpoint, Vec<StoredRow>, Files), Unreadable> {
     let message =
         StoredCheckpoint::decode(encoded.clone()).map_err(|_| Unreadable("not a checkpoint"))?;
-    if !(FORMAT..=FORMAT_WITH_GENERATIONS).contains(&message.format_version) {
+    if !(FORMAT..=FORMAT_WITH_PACKED_ROWS).contains(&message.format_version) {
         return Err(Unreadable("a checkpoint of another version"));
     }
     let applied = message.applied.ok_or(Unreadable("no position"))?;
@@ -147,7 +167,7 @@ pub(super) fn decode_in_place(
         applied: LogId { term: applied.term, leader: replica(leader), index: applied.index },
         membership: message.membership,
     };
-    Ok((checkpoint, message.rows, files))
+    Ok(Manifest { checkpoint, rows: message.rows, files })
 }
 
 fn extent(segment: &StoredSegment) -> Option<FileExtent> {
@@ -161,8 +181,7 @@ fn extent(segment: &StoredSegment) -> Option<FileExtent> {
 /// Decodes the checkpoint in a peer's manifest.
 pub(crate) fn read(encoded: Bytes) -> Result<Checkpoint, StoreError> {
     let unreadable = |error: Unreadable| error.at("a peer's manifest".to_owned());
-    let (checkpoint, ..) = decode_in_place(encoded).map_err(unreadable)?;
-    Ok(checkpoint)
+    Ok(decode(encoded).map_err(unreadable)?.checkpoint)
 }
 
 /// The content of the checkpoint's file.

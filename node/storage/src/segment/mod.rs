@@ -28,6 +28,7 @@
 //! | `repair` | rebuilding a damaged segment |
 //! | `scrub` | background search for damage |
 //! | `checkpoint` | making a cut durable, recovery |
+//! | `row_files` | the packed rows of groups, in files that checkpoints share |
 //! | `removal` | removing obsolete files |
 //! | `erase` | making sure that no obsolete file of a partition is left |
 //! | `sync` | syncing files, ahead of the checkpoint and for it |
@@ -65,7 +66,7 @@ mod references;
 mod removal;
 mod repair;
 mod replica;
-mod rows;
+mod row_files;
 mod scan;
 mod scrub;
 mod segment_file;
@@ -82,6 +83,7 @@ pub use moves::StoredBatches;
 pub(super) use reclaim::Reclaimer;
 pub use repair::{Rebuild, Rebuilt};
 pub use replica::{PullHold, ReplicaStore};
+pub use row_files::is_row_file;
 pub use scan::SegmentScan;
 pub(super) use scrub::{ScrubPace, scrub};
 pub(super) use store_context::StoreContext;

@@ -242,12 +242,10 @@ impl ReplicaStore {
             self.sync_pulled(&manifest.files).await?;
         }
         self.sync().await?;
-        self.until_rows_are_changed().await;
+        let groups = self.open_groups(manifest.group_rows()).await?;
         let checkpoint = self.publish(encoded).await?;
-        if !mutants::planted!("tables-keep-old-rows") {
-            self.refill(&manifest.rows)?;
-        }
         self.switch(&manifest.files);
+        self.adopt_groups(groups);
         if self.known().pulling.take().is_some() {
             self.forget_note().await;
         }

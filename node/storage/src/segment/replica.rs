@@ -18,6 +18,7 @@ use super::pull::Pulled;
 use super::pull_source::Begin;
 use super::references::References;
 use super::removal::PendingRemoval;
+use super::row_files::GroupRows;
 use super::segment_file::SegmentFile;
 use super::store_context::StoreContext;
 use crate::disk::OpenMode;
@@ -49,6 +50,12 @@ pub(super) struct ReplicaFiles {
     /// Obsolete files, kept while a pull holds them (S7).
     pub(super) obsolete: Vec<PendingRemoval>,
     pub(super) checkpoint: Option<Checkpoint>,
+    /// The packed rows of that checkpoint.
+    pub(super) groups: Arc<GroupRows>,
+    /// The row files that were begun since that checkpoint.
+    pub(super) unlisted_row_files: BTreeSet<SegmentKey>,
+    /// The row file in which damage was found last.
+    pub(super) damaged_row_file: Option<SegmentKey>,
 }
 
 impl ReplicaFiles {
@@ -88,14 +95,10 @@ pub struct ReplicaStore {
     pub(super) naming: tokio::sync::Mutex<()>,
     /// Held by a segment sync until its result is recorded.
     pub(super) syncing: Arc<tokio::sync::Mutex<()>>,
-    /// Held while a checkpoint changes the tables, also after its caller is cancelled.
-    pub(super) changing_rows: Arc<tokio::sync::Mutex<()>>,
     /// No consumer is expected; see [`readers`](super::readers).
     pub(super) is_unread: AtomicBool,
     /// The last segment write failed, and the failure was logged.
     pub(crate) refused: AtomicBool,
-    /// The generation of the tables that hold its rows.
-    pub(super) filled: AtomicU64,
     /// Pulls that read the newest checkpoint's files.
     pub(crate) holds: AtomicUsize,
     /// Bytes of segments that peers have asked for.
@@ -128,10 +131,8 @@ impl ReplicaStore {
             publishing: tokio::sync::Mutex::new(()),
             naming: tokio::sync::Mutex::new(()),
             syncing: Arc::default(),
-            changing_rows: Arc::default(),
             is_unread: AtomicBool::new(false),
             refused: AtomicBool::new(false),
-            filled: AtomicU64::new(0),
             holds: AtomicUsize::new(0),
             served: AtomicU64::new(0),
             ended: tokio::sync::Mutex::new(false),
@@ -158,6 +159,18 @@ impl ReplicaStore {
 
     pub(super) fn known(&self) -> MutexGuard<'_, ReplicaFiles> {
         self.known.lock()
+    }
+
+    /// Returns whether checkpoints may have packed rows.
+    #[must_use]
+    pub fn may_pack_groups(&self) -> bool {
+        self.context.may_pack_groups.load(Ordering::Relaxed)
+    }
+
+    /// Returns the memory that the replica's idle groups may take.
+    #[must_use]
+    pub fn group_cache_bytes(&self) -> usize {
+        self.context.settings.group_cache_bytes.in_memory()
     }
 
     /// The newest durable checkpoint.

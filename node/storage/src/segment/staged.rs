@@ -11,7 +11,7 @@ use waymark_proto::ids::ReplicaKey;
 
 use super::folders::partition_of;
 use super::key::SegmentKey;
-use super::manifest::{self, Files, Manifest, ManifestRows};
+use super::manifest::{self, Files, Manifest};
 use super::pull::Pulled;
 use super::references::companion;
 use super::replica::{ReplicaStore, io_error};
@@ -153,7 +153,6 @@ impl ReplicaStore {
     ) -> Result<Self, StoreError> {
         context.trusted()?;
         let replica = Self::new(context, key);
-        replica.refill(&ManifestRows::new())?;
         let (disk, folder) = (Arc::clone(&replica.context.disk), replica.folder());
         for name in disk.list(&folder).await.map_err(io_error(&folder))? {
             let Some(at) = partition_of(&name) else { continue };

@@ -75,6 +75,8 @@ pub(crate) struct StoreContext {
     pub(super) linked_reads: Semaphore,
     /// Whether references to journal files are active in the cluster and recorded on this disk.
     pub(crate) may_refer: AtomicBool,
+    /// The same for packed rows.
+    pub(crate) may_pack_groups: AtomicBool,
     /// Why the latest probe of the file system failed, if it did.
     pub(crate) probe_failure: Mutex<Option<String>>,
     /// The share of recent writes that was large enough to stay in the journal.
@@ -97,6 +99,7 @@ impl StoreContext {
             linked,
             linked_reads: Semaphore::new(LINKED_READS),
             may_refer: AtomicBool::new(false),
+            may_pack_groups: AtomicBool::new(false),
             probe_failure: Mutex::new(None),
             written_lately: WrittenLately::default(),
             pending: AtomicUsize::new(0),

@@ -1,5 +1,6 @@
-//! The contract of the applied tables: rows by key, per shard, the working copy and never an
-//! authority (S5). Never makes anything durable: the checkpoint does.
+//! The contract of the offsets table: the packed rows of every group, by replica and key. A group
+//! that is not in memory is loaded from here. The table is never an authority (S5), and never makes
+//! anything durable: the checkpoint does.
 
 mod memory;
 mod sled;
@@ -18,12 +19,12 @@ pub use self::sled::SledTables;
 #[error("tables: {0}")]
 pub struct TableError(pub String);
 
-/// All rows of one shard, sorted by key.
+/// Rows, sorted by key.
 pub type Rows = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Storage for rows. Two engines implement this trait and share one test suite.
 pub trait TableEngine: Send + Sync + Debug + 'static {
-    /// Returns where a checkpoint calls the engine. One that may block needs a thread.
+    /// Returns where the engine is called. One that may block needs a thread.
     fn compute(&self) -> Compute {
         Compute::Inline
     }
@@ -46,8 +47,7 @@ pub trait TableEngine: Send + Sync + Debug + 'static {
     /// # Errors
     /// If the engine fails.
     fn clear_shard(&self, key: ReplicaKey) -> Result<(), TableError>;
-    /// Applies changes to a shard's rows. After an error some may be applied, and the caller
-    /// repeats all of them.
+    /// Applies changes to a shard's rows. After an error, some may be applied.
     ///
     /// # Errors
     /// If the engine fails.

@@ -125,11 +125,7 @@ impl TableEngine for SledTables {
 
     fn clear_shard(&self, key: ReplicaKey) -> Result<(), TableError> {
         self.with(|db| {
-            let mut batch = sled::Batch::default();
-            for row in db.scan_prefix(prefix(key)).keys() {
-                batch.remove(row?);
-            }
-            db.apply_batch(batch)
+            db.scan_prefix(prefix(key)).keys().try_for_each(|row| db.remove(row?).map(drop))
         })
     }
 

@@ -11,18 +11,17 @@
 
 mod backlog;
 mod backup;
-mod brittle_tables;
 mod bucket_backup;
 mod cold_replay;
 mod crash;
 mod damage;
 mod many_files;
 mod moves;
+mod offsets_table;
 mod pull;
 mod readers;
 mod reclaim;
 mod references;
 mod removal;
-mod slow_tables;
 mod sort;
 mod swap;

@@ -78,7 +78,18 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
     ("waymark_node_storage::segment_writer", &[expected("segments cannot be", DISK, "disks fail")]),
     (
         "waymark_node_consensus::replica::checkpointer",
-        &[expected("checkpoint failed", DISK, "disks fail")],
+        &[
+            expected("checkpoint failed", DISK, "disks fail"),
+            expected("is damaged at byte", CHECKPOINT, "a merge meets a row file that has rotted"),
+        ],
+    ),
+    (
+        "waymark_node_storage::segment::row_files",
+        &[expected(
+            "a file of committed offsets is corrupt",
+            &[FaultKind::CheckpointRots, FaultKind::DiskLies, FaultKind::ReadsFail],
+            "row files rot, and the scrubber takes repeated read errors for that",
+        )],
     ),
     (
         "waymark_node_consensus::node::shutdown",
@@ -333,6 +344,7 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
             expected("an earlier sync failed", DISK, "disks fail, and their nodes stop"),
             expected("the journal has failed", DISK, "disks fail, and replicas stop with them"),
             expected("this replica has ended", ENDS, "replicas end in the middle of their work"),
+            expected("is damaged at byte", CHECKPOINT, "an entry needs a group that has rotted"),
             expected("RaftCore", ENDS, "replicas stop with their disk"),
             expected("raft stopped", ENDS, "calls wait when a replica stops with its disk"),
             expected("sm::Worker may have shutdown", ENDS, "a leader stops as it sends a snapshot"),

@@ -80,7 +80,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("condition-ignored", "G4", Profile::Calm, Breaks("G4d"), 1),
     mutant("all-or-nothing-ignored", "G4", Profile::RareFields, Says("of a refused commit"), 1),
     mutant("ledger-forgets-its-end", "G4", Profile::GroupMoved, Breaks("G4e"), 1),
-    mutant("tables-keep-old-rows", "G4", Profile::Chaos, Breaks("R8"), 17),
+    mutant("table-value-unchecked", "G4", Profile::Chaos, Breaks("R8"), 1),
     mutant(
         "offsets-never-expire",
         "G4",

@@ -199,7 +199,10 @@ impl SimQueue {
     pub(crate) fn committed(&self, partition: u32) -> Option<i64> {
         let shard = self.cluster.catalog().group_shard(self.name)?;
         self.cluster.running(self.coordinator()?)?.shard(shard)?.read(|state| {
-            let own = state.group_offsets(self.name).find(|(at, _)| *at == self.at(partition));
+            let own = state
+                .active_offsets(self.name)
+                .positions()
+                .find(|(at, _)| *at == self.at(partition));
             own.map(|(_, committed)| committed.offset)
         })
     }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use tokio::time::sleep;
 use waymark_node_consensus::env::{Compute, Env, Random};
 use waymark_node_server::{Listeners, NodeError};
-use waymark_node_storage::tables::MemoryTables;
 use waymark_proto::ids::{PartitionId, ShardId, TopicPartition};
 use waymark_proto::transport::{Dial as _, Purpose};
 use waymark_sim_disk::ArmedPoint;
@@ -23,6 +22,7 @@ use super::machine::SimMachine;
 use super::member::SimMember;
 use super::node_client::NodeClient;
 use super::operator::{self, Operator};
+use super::rotting_tables::RottingTables;
 use super::single_calls::SingleCalls;
 use super::tiers::BucketNeeds;
 use super::{
@@ -80,7 +80,7 @@ impl SimCluster {
                 clock: Arc::new(machine.clock.clone()),
                 random: Arc::new(Random::seeded(start.seed)),
                 disk: Arc::new(disk.clone()),
-                tables: Arc::new(MemoryTables::default()),
+                tables: Arc::new(RottingTables::new(start.seed)),
                 dial: Arc::new(dial),
             };
             let ended = loop {
@@ -172,7 +172,7 @@ impl SimCluster {
 
     /// Returns the group's current coordinator, from the nodes' internal state.
     pub fn coordinator(&self) -> Option<u32> {
-        self.latest(|machine| machine.leads(|state| state.group(operator::GROUP).is_some()))
+        self.latest(|machine| machine.leads(|state| state.has_group(operator::GROUP)))
     }
 
     /// Returns a partition's current leader, from the nodes' internal state. If several nodes claim

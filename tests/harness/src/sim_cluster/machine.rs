@@ -335,9 +335,7 @@ impl SimMachine {
     }
 }
 
-/// Returns a replica's state without pending table writes.
+/// Returns a replica's state in the form that does not depend on its checkpoints and evictions.
 fn applied_state(shard: &Shard) -> ShardState {
-    let mut state = shard.read(ShardState::clone);
-    state.drain_rows();
-    state
+    shard.read(ShardState::clone).into_comparable()
 }

@@ -5,6 +5,7 @@
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng, SeedableRng};
+use waymark_node_storage::shard_store::is_row_file;
 use waymark_sim_disk::SimDisk;
 use waymark_sim_disk::conditions::{Corruption, ReferenceDamage, Rot};
 
@@ -90,14 +91,19 @@ impl Others {
         match what {
             Rot::Records => {
                 let copies = self.copies.iter().filter(is_copy).count();
-                let waits = rotten.any(|file| file.ends_with(CHECKPOINT));
-                path.ends_with(RECORDS) && copies >= OTHERS && !waits
+                let waits = rotten.any(|file| is_of_checkpoint(file));
+                path.ends_with(RECORDS) && !is_row_file(path) && copies >= OTHERS && !waits
             }
             // The replica serves nothing until a peer has sent it a new checkpoint and all files
             // that it references.
-            Rot::Checkpoint => path.ends_with(CHECKPOINT) && rotten.next().is_none(),
+            Rot::Checkpoint => is_of_checkpoint(path) && rotten.next().is_none(),
         }
     }
+}
+
+/// Returns whether a replica needs a peer's checkpoint if it finds this file corrupt at its start.
+fn is_of_checkpoint(path: &str) -> bool {
+    path.ends_with(CHECKPOINT) || is_row_file(path)
 }
 
 /// Returns whether the disk still has a corrupted segment or checkpoint.

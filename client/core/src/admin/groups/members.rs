@@ -1,6 +1,7 @@
 //! Lists, describes and deletes groups, and expels members. The coordinator decides membership.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use waymark_macros::{boxed, boxed_body};
 use waymark_proto::v1 as wire;
@@ -11,8 +12,19 @@ use crate::admin::{Admin, only};
 use crate::error::Result;
 use crate::server_error::check;
 
-/// The largest page. Every node goes through all its groups for each page.
+/// The largest page.
 const LISTED_GROUPS: i32 = 10_000;
+
+/// What a list says about a group besides its [`GroupListing`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupDetails {
+    /// The group's type.
+    pub group_type: GroupType,
+    /// How long the group has had neither a member nor a commit. It is `None` while the group has
+    /// members, and if its coordinator is older than 0.6.0.
+    pub idle: Option<Duration>,
+}
 
 /// The members to expel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -46,7 +58,7 @@ impl Admin {
     /// not an error: the result lists them.
     #[boxed_body]
     pub async fn list_groups(&self, filter: &GroupFilter) -> Result<GroupListings> {
-        Ok(self.list_groups_with_types(filter).await?.0)
+        Ok(self.list_groups_with_details(filter).await?.0)
     }
 
     /// As [`Self::list_groups`], with the type of each group by its name.
@@ -58,8 +70,24 @@ impl Admin {
         &self,
         filter: &GroupFilter,
     ) -> Result<(GroupListings, BTreeMap<String, GroupType>)> {
+        let (all, details) = self.list_groups_with_details(filter).await?;
+        let types = all.groups.iter().zip(details);
+        let types = types.map(|(listed, details)| (listed.group.clone(), details.group_type));
+        let types = types.collect();
+        Ok((all, types))
+    }
+
+    /// As [`Self::list_groups`], with the type and the idle time of each group, in the same order.
+    ///
+    /// # Errors
+    /// As [`Self::list_groups`].
+    #[boxed_body]
+    pub async fn list_groups_with_details(
+        &self,
+        filter: &GroupFilter,
+    ) -> Result<(GroupListings, Vec<GroupDetails>)> {
         let mut all = GroupListings::default();
-        let mut types = BTreeMap::new();
+        let mut details = Vec::new();
         let mut token = String::new();
         loop {
             let request = &filter.page(LISTED_GROUPS, token);
@@ -70,7 +98,9 @@ impl Admin {
                 })
                 .await?;
             for group in page.groups {
-                types.insert(group.group_id.clone(), GroupType::read(group.kind()));
+                let idle =
+                    group.idle_ms.and_then(|ms| ms.try_into().ok()).map(Duration::from_millis);
+                details.push(GroupDetails { group_type: GroupType::read(group.kind()), idle });
                 all.groups.push(GroupListing::from(group));
             }
             all.silent_nodes.extend(page.silent_nodes);
@@ -78,7 +108,7 @@ impl Admin {
             if token.is_empty() {
                 all.silent_nodes.sort_unstable();
                 all.silent_nodes.dedup();
-                return Ok((all, types));
+                return Ok((all, details));
             }
         }
     }
@@ -124,17 +154,36 @@ impl Admin {
         dry_run: bool,
     ) -> Result<Vec<Result<()>>> {
         let groups: Vec<String> = groups.into_iter().map(Into::into).collect();
-        self.send_group_deletions(groups, dry_run).await
+        self.send_group_deletions(groups, None, dry_run).await
+    }
+
+    /// As [`Self::delete_groups`], but a group that has had a member or a commit within `idle` is
+    /// refused with [`crate::ErrorCode::GroupNotEmpty`]. Its coordinator checks that just before
+    /// the deletion, so a group that is used again after it was listed stays.
+    ///
+    /// # Errors
+    /// As [`Self::delete_groups`].
+    #[boxed_body]
+    pub async fn delete_idle_groups(
+        &self,
+        groups: &[String],
+        idle: Duration,
+        dry_run: bool,
+    ) -> Result<Vec<Result<()>>> {
+        let min_idle_ms = Some(idle.as_millis().try_into().unwrap_or(i64::MAX));
+        self.send_group_deletions(groups.to_vec(), min_idle_ms, dry_run).await
     }
 
     #[boxed]
     async fn send_group_deletions(
         &self,
         groups: Vec<String>,
+        min_idle_ms: Option<i64>,
         dry_run: bool,
     ) -> Result<Vec<Result<()>>> {
         self.each("deleting groups", groups, |link, timeout, group_ids| async move {
-            let request = wire::DeleteGroupsRequest { group_ids, validate_only: dry_run };
+            let request =
+                wire::DeleteGroupsRequest { group_ids, validate_only: dry_run, min_idle_ms };
             let call = link.call(request, timeout);
             let answer = link.answer(service(&link).delete_groups(call).await)?;
             Ok(answer.results.iter().map(|result| check(result.failure.as_ref())).collect())

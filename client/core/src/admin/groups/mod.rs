@@ -34,7 +34,7 @@ pub use events::{Actor, ExpelCause, GroupEvent, GroupEventKind};
 pub use failed_jobs::{FailedJob, FailedJobSelection, FailedJobs};
 pub use history::{OffsetChange, OffsetChangeKind, OffsetHistory};
 pub use lag::{GroupLag, PartitionLag};
-pub use members::{MemberRemoval, MembersToRemove};
+pub use members::{GroupDetails, MemberRemoval, MembersToRemove};
 pub use model::{
     GroupDescription, GroupFilter, GroupListing, GroupListings, GroupMember, GroupState,
     MemberPartition, Revocation,

@@ -57,7 +57,7 @@ impl Watch {
 
     /// Builds a release of all the member's partitions, or of the revoked ones only.
     fn release(&self, who: &str, all: bool) -> Release {
-        let group = self.state.group(GROUP);
+        let group = self.state.loaded_group(GROUP).unwrap().map(|view| view.group);
         let held = group.into_iter().flat_map(|group| {
             let own = group.held_by(who).filter(|(_, held)| all || held.revoke.is_some());
             own.map(|(at, held)| (at, group.fencing_epoch(held)))
@@ -73,7 +73,9 @@ impl Watch {
 
     /// Checks both trackers, forcing a full check in the second.
     fn check(&mut self) -> (Due, Due) {
-        let Some(group) = self.state.group(GROUP) else { return Default::default() };
+        let Some(group) = self.state.loaded_group(GROUP).unwrap().map(|view| view.group) else {
+            return Default::default();
+        };
         self.all.calm = None;
         (self.one.due(group, self.now), self.all.due(group, self.now))
     }
@@ -239,7 +241,10 @@ fn one_walk_finds_what_is_due_in_every_group_and_begins_those_that_are_new() {
     let (mut quick, mut slow) = (Watch::new(), Watch::new());
     quick.join("a", Limits { session_ms: 1_000, ..LIMITS });
     slow.join("a", LIMITS);
-    let (quick, slow) = (quick.state.group(GROUP).unwrap(), slow.state.group(GROUP).unwrap());
+    let (quick, slow) = (
+        quick.state.loaded_group(GROUP).unwrap().map(|view| view.group).unwrap(),
+        slow.state.loaded_group(GROUP).unwrap().map(|view| view.group).unwrap(),
+    );
     let groups = [("b", quick), ("d", slow), ("f", quick)];
     let now = Instant::now();
     // Interleave groups that were deleted, or that so far exist only through sessions.
@@ -261,7 +266,7 @@ fn time_to_give_up_is_counted_from_when_the_revoke_was_first_seen() {
     watch.join("b", LIMITS);
     watch.check();
     watch.now += Duration::from_secs(12);
-    let group = watch.state.group(GROUP).unwrap();
+    let group = watch.state.loaded_group(GROUP).unwrap().map(|view| view.group).unwrap();
     let mut reported = assigned(&watch.state, GROUP, group, "a");
     let left = |reported: &[crate::groups::coordinator::Assigned]| -> Vec<i32> {
         reported.iter().filter_map(|assigned| Some(assigned.revoked?.left_ms)).collect()

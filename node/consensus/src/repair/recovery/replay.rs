@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use waymark_node_state::catalog::TopicPhase;
-use waymark_node_state::{Catalog, EntryAt, Features, ShardState};
+use waymark_node_state::{Catalog, EntryAt, Features, NotApplied, ShardState};
 use waymark_node_storage::journal::{JournalError, ReplicaDoubt, ShardLog};
 use waymark_node_storage::raft_record::{EntryKind, LogEntry, LogId};
 use waymark_node_storage::shard_store::{ShardStore, StoreError};
@@ -14,6 +15,7 @@ use super::{OfflineNode, RecoveryError, ReplicaDefect};
 use crate::raft::log::MissingEntry;
 use crate::raft::membership::{BadMembership, RaftMembership, decode_membership};
 use crate::raft::replica_state::load;
+use crate::raft::types::BoxError;
 use crate::repair::checkpoint_restore;
 
 /// Bytes of the log that are read at a time.
@@ -68,7 +70,7 @@ pub(super) async fn replay(
             }
             error => error.into(),
         })?;
-    let live = load(shard, &store).map_err(|error| unreadable(error.into()))?;
+    let live = load(shard, &store).await.map_err(|error| unreadable(error.into()))?;
     align(&store, &log).await?;
     let (mut state, mut membership) = (live.state, live.membership.membership().clone());
     let checkpoint = store.checkpoint().map(|checkpoint| checkpoint.applied);
@@ -87,8 +89,7 @@ pub(super) async fn replay(
             let at = EntryAt { index: id.index, term: id.term, leader: id.leader };
             match kind {
                 EntryKind::Command => {
-                    let applied = state.apply_encoded(at, payload, Features::all());
-                    drop(applied.map_err(|later| unreadable(later.into()))?);
+                    apply(&mut state, &store, at, payload).await.map_err(unreadable)?;
                 }
                 EntryKind::Blank => drop(state.observe(at)),
                 EntryKind::Membership => {
@@ -101,6 +102,22 @@ pub(super) async fn replay(
         }
     }
     Ok(Replayed { state, membership, checkpoint, last })
+}
+
+/// Applies a command, after loading the groups that it needs. None is evicted during a replay.
+async fn apply(
+    state: &mut ShardState,
+    store: &ShardStore,
+    at: EntryAt,
+    command: Bytes,
+) -> Result<(), BoxError> {
+    while let Err(error) = state.apply_encoded(at, command.clone(), Features::all()) {
+        let NotApplied::NotLoaded(groups) = error else { return Err(error.into()) };
+        for group in &groups {
+            state.load_group(store.group_in_checkpoint(group).await?);
+        }
+    }
+    Ok(())
 }
 
 /// Reads the local catalog. Returns `None` if it is unreadable.

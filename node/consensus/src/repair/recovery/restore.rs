@@ -95,9 +95,10 @@ impl RestorePlan {
     /// Computes the new cluster, and the share of one of its nodes.
     ///
     /// # Errors
-    /// If this program does not understand the backup.
-    pub fn new(
+    /// If this program does not understand the backup, or `files` cannot be read.
+    pub async fn new(
         backup: &Backup,
+        files: &dyn Disk,
         node: NodeId,
         nodes: Vec<NodeInfo>,
         options: &RestoreOptions,
@@ -117,6 +118,11 @@ impl RestorePlan {
 
         let states = backup.manifests().map(|it| Ok((it.shard(), it.state()?)));
         let mut states = states.collect::<Result<BTreeMap<_, _>, BackupError>>()?;
+        let is_affected = RestoreTarget::affected_groups(&states);
+        for manifest in backup.manifests() {
+            let state = Box::pin(manifest.state_with_groups(files, &is_affected)).await?;
+            states.insert(manifest.shard(), state);
+        }
         let (time_ms, keeps_expired) = (backup.time_ms, options.keeps_expired);
         let target = RestoreTarget { cluster, nodes: entries, time_ms, keeps_expired };
         let (catalog, changes) = target.rewrite(&mut states)?;

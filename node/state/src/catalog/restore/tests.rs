@@ -205,7 +205,7 @@ proptest! {
         states.insert(id, shard);
         restore(&mut states, 2);
         for (id, mut state) in states {
-            prop_assert!(state.groups().all(|(_, group)| group.members.is_empty()));
+            prop_assert!(state.active_groups().all(|(_, group)| group.members.is_empty()));
             state.drain_rows();
             let rows = state.clone().into_rows().flatten().map(|it| (it.key, it.value.unwrap()));
             prop_assert_eq!(ShardState::from_rows(id, &rows.collect::<Vec<_>>()).unwrap(), state);

@@ -5,13 +5,14 @@ use std::io::{self, ErrorKind};
 
 use bytes::Bytes;
 use waymark_node_state::ShardState;
+use waymark_node_state::rows::is_packed;
 use waymark_proto::ids::ReplicaKey;
 
 use super::verified::{CHUNK, VerifiedPrefix, next_chunk};
 use super::{Backup, BackupError, OnProgress, ShardManifest};
 use crate::disk::{Disk, OpenMode};
 use crate::segment::key::SegmentKey;
-use crate::segment::manifest::{self, Files, ManifestRows};
+use crate::segment::manifest::{self, Files, ROW_FILES};
 use crate::segment::replica::{ReplicaStore, io_error};
 use crate::shard_store::{Cut, MissingRange};
 
@@ -78,7 +79,7 @@ impl ShardManifest {
         progress: OnProgress<'_>,
     ) -> Result<(), BackupError> {
         let mut files = self.files.clone();
-        files.retain(|at, _| state.partition(*at).is_some());
+        files.retain(|at, _| *at == ROW_FILES || state.partition(*at).is_some());
         let encoded = self.encode_with(replica.key, state, membership, &files);
         for range in replica.missing(&encoded).await? {
             let path = self.path(range.segment());
@@ -105,17 +106,21 @@ impl ShardManifest {
         Ok(())
     }
 
-    /// Encodes a checkpoint at this one's entry, with other content.
+    /// Encodes a checkpoint at this one's entry, with other content. Of the packed groups, only
+    /// those that `state` has changed are replaced.
     pub(super) fn encode_with(
         &self,
         replica: ReplicaKey,
-        state: ShardState,
+        mut state: ShardState,
         membership: Bytes,
         files: &Files,
     ) -> Bytes {
-        let rows = state.into_rows().flatten().filter_map(|row| Some((row.key, row.value?)));
-        let mut rows: ManifestRows = rows.collect();
-        rows.sort_unstable();
+        // The manifest has been decoded before, so decoding cannot fail.
+        let packed =
+            self.decoded().map(|manifest| manifest.group_rows().newest).unwrap_or_default();
+        let changed_groups = state.drain_rows().into_iter().filter(|row| is_packed(&row.key));
+        let changes = changed_groups.chain(state.into_rows().flatten()).collect();
+        let rows = manifest::with_changes(packed, changes);
         let cut = Cut { applied: self.applied(), membership, rows: Vec::new() };
         manifest::encode(replica, &cut, rows, files)
     }

@@ -78,7 +78,11 @@ pub(super) async fn reset(caller: &mut FieldCaller, topic: &TopicRef) -> Checked
     caller.send(&v1::ResetOffsetsRequest { dry_run: true, ..reset }).await?;
     caller.send(&v1::UndoOffsetsRequest { dry_run: true, ..undo }).await?;
     let group_ids = vec![topic.name.clone()];
-    caller.send(&v1::DeleteGroupsRequest { group_ids, validate_only: true }).await?;
+    let delete = v1::DeleteGroupsRequest { group_ids, validate_only: true, min_idle_ms: None };
+    caller.send(&delete).await?;
+    let min_idle_ms = Some(i64::MAX);
+    let if_abandoned = v1::DeleteGroupsRequest { validate_only: false, min_idle_ms, ..delete };
+    caller.refused(&if_abandoned, GroupNotEmpty).await?;
     has(caller, topic, [1, 0], "offsets moved unasked").await
 }
 

@@ -1,0 +1,72 @@
+//! Keeps the heads and pages of all groups in the tables, where one lookup finds a group. Nothing
+//! that is read there is trusted unless it has the checksum in the group's summary. So an error of
+//! the engine costs only time: the row files have every row too.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use waymark_node_base::coverage_marks::mark;
+use waymark_node_base::mutants;
+use waymark_node_state::rows::content_prefix;
+use waymark_node_state::{NotLoaded, Row};
+use waymark_proto::ids::ReplicaKey;
+
+use crate::segment::store_context::StoreContext;
+use crate::tables::{Rows, TableEngine, TableError};
+
+impl StoreContext {
+    /// Calls the engine where it may block. After an error, the tables are recreated empty, because
+    /// an engine that has met a full disk may never work again.
+    async fn with_tables<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn TableEngine) -> Result<T, TableError> + Send + 'static,
+    ) -> Option<T> {
+        let tables = Arc::clone(&self.tables);
+        let attempt = move || {
+            let generation = tables.generation();
+            // sled panics on some kinds of corruption.
+            let outcome = catch_unwind(AssertUnwindSafe(|| work(&*tables)));
+            let panicked = |_| Err(TableError("the engine has panicked".to_owned()));
+            outcome.unwrap_or_else(panicked).inspect_err(|error| {
+                let renewal = tables.renew(generation).err().map(|error| error.to_string());
+                tracing::warn!(
+                    %error, renewal,
+                    "the tables cannot be used, so they are emptied and groups are read from the checkpoints"
+                );
+            })
+        };
+        self.tables.compute().run(attempt).await.ok()
+    }
+
+    pub(crate) async fn clear_table(&self, replica: ReplicaKey) {
+        self.with_tables(move |tables| tables.clear_shard(replica)).await;
+    }
+
+    /// Returns whether the engine has taken the rows.
+    pub(crate) async fn write_table(&self, replica: ReplicaKey, rows: Vec<Row>) -> bool {
+        rows.is_empty() || self.with_tables(move |it| it.write(replica, &rows)).await.is_some()
+    }
+
+    /// Returns a group's head and pages if the tables have exactly those that its summary expects.
+    pub(super) async fn read_table(&self, replica: ReplicaKey, group: &NotLoaded) -> Option<Rows> {
+        let prefix = content_prefix(&group.name);
+        let rows = self.with_tables(move |tables| tables.scan(replica, &prefix)).await?;
+        if group.has_rows(&rows) || mutants::planted!("table-value-unchecked") {
+            return Some(rows);
+        }
+        mark!("table-value-refused");
+        None
+    }
+
+    /// Replaces whatever the tables have of a group.
+    pub(super) async fn refill_table(&self, replica: ReplicaKey, group: &str, rows: Rows) {
+        let prefix = content_prefix(group);
+        let replace = move |tables: &dyn TableEngine| {
+            let old = tables.scan(replica, &prefix)?.into_iter().map(|(key, _)| (key, None));
+            let new = rows.into_iter().map(|(key, value)| (key, Some(value)));
+            let changes: Vec<Row> = old.chain(new).map(|(key, value)| Row { key, value }).collect();
+            tables.write(replica, &changes)
+        };
+        self.with_tables(replace).await;
+    }
+}
