@@ -1,11 +1,11 @@
 //! The command `group list`: a line for each group.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use regex::Regex;
 use serde::Serialize;
-use waymark_client_core::{GroupFilter, GroupListings, GroupState, GroupType};
+use waymark_client_core::{GroupDetails, GroupFilter, GroupListings, GroupState};
 
 use super::super::Context;
 use super::super::output::{listed, or_dash, rendered, table};
@@ -55,6 +55,8 @@ struct Listed {
     coordinator: Option<i32>,
     #[serde(rename = "type")]
     group_type: &'static str,
+    /// How long it has had neither a member nor a commit.
+    idle_ms: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -73,17 +75,18 @@ pub(super) async fn run(
         states: arguments.state.iter().copied().map(GroupState::from).collect(),
         pattern: arguments.pattern.as_ref().map_or("", Regex::as_str).to_owned(),
     };
-    let (listings, types) = admin.list_groups_with_types(&filter).await?;
-    let reported = reported(listings, &types);
+    let (listings, details) = admin.list_groups_with_details(&filter).await?;
+    let reported = reported(listings, details);
     context.out.either(&reported, text)?;
     // The exit code must reveal an incomplete list.
     Ok(if reported.silent_nodes.is_empty() { Exit::Done } else { Exit::Different })
 }
 
-fn reported(listings: GroupListings, types: &BTreeMap<String, GroupType>) -> ListedGroups {
-    let groups = listings.groups.into_iter().map(|group| Listed {
+fn reported(listings: GroupListings, details: Vec<GroupDetails>) -> ListedGroups {
+    let groups = listings.groups.into_iter().zip(details).map(|(group, details)| Listed {
         state: group.state.as_str(),
-        group_type: types.get(&group.group).unwrap_or(&GroupType::Unknown).as_str(),
+        group_type: details.group_type.as_str(),
+        idle_ms: details.idle.and_then(|idle| idle.as_millis().try_into().ok()),
         group: group.group,
         members: group.members,
         generation: group.generation,
@@ -92,6 +95,14 @@ fn reported(listings: GroupListings, types: &BTreeMap<String, GroupType>) -> Lis
         coordinator: group.coordinator,
     });
     ListedGroups { groups: groups.collect(), silent_nodes: listings.silent_nodes }
+}
+
+/// Formats a time in its largest unit, as `group delete --idle-for` reads it.
+fn idle_time(idle: Duration) -> String {
+    let units = [(86_400, "d"), (3_600, "h"), (60, "m")].into_iter();
+    let mut fitting = units.filter(|(seconds, _)| idle.as_secs() >= *seconds);
+    let (seconds, unit) = fitting.next().unwrap_or((1, "s"));
+    format!("{}{unit}", idle.as_secs() / seconds)
 }
 
 fn text(reported: &ListedGroups) -> String {
@@ -104,6 +115,7 @@ fn text(reported: &ListedGroups) -> String {
         "assignor",
         "coordinator",
         "type",
+        "idle",
     ]);
     for group in &reported.groups {
         lines.add_row([
@@ -115,6 +127,7 @@ fn text(reported: &ListedGroups) -> String {
             or_dash(Some(&group.assignor).filter(|assignor| !assignor.is_empty())),
             or_dash(group.coordinator),
             group.group_type.to_owned(),
+            or_dash(group.idle_ms.map(Duration::from_millis).map(idle_time)),
         ]);
     }
     let mut text =
@@ -131,6 +144,12 @@ fn text(reported: &ListedGroups) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_idle_time_is_rounded_down_so_that_it_selects_its_group() {
+        let shown = [0, 59, 3_599, 7_200, 40 * 86_400 + 7].map(Duration::from_secs).map(idle_time);
+        assert_eq!(shown, ["0s", "59s", "59m", "2h", "40d"]);
+    }
 
     #[test]
     fn reconciling_and_its_former_name_select_the_same_state() {

@@ -41,7 +41,7 @@ pub(super) use settings::AUTO_OFFSET_RESET;
 /// The commands about groups.
 #[derive(Debug, Clone, Subcommand)]
 pub enum GroupCommand {
-    /// List groups with their state, members and type
+    /// List groups with their state, members, type and idle time
     List(list::ListGroupsArguments),
     /// Show the owner, offsets and lag of each partition of a group, and a share group's settings
     Describe(describe::DescribeArguments),
@@ -57,7 +57,7 @@ pub enum GroupCommand {
     Explain(explain::ExplainArguments),
     /// Show every commit, reset and expiry that moved an offset
     History(history::HistoryArguments),
-    /// Delete groups without members, with their offsets and history
+    /// Delete groups without members, by name, pattern or idle time, with their offsets and history
     Delete(removal::DeleteArguments),
     /// Delete a group's committed offsets of topics that it no longer reads
     #[command(alias = "offset-delete")]

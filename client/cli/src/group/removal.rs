@@ -1,21 +1,38 @@
 //! `group delete` and `group remove-member`. Neither asks for confirmation: the cluster refuses to
 //! delete a running group, and an expelled process rejoins.
 
+use std::time::Duration;
+
 use clap::Args;
+use regex::Regex;
 use serde::Serialize;
-use waymark_client_core::{ErrorCode, MembersToRemove};
+use waymark_client_core::{
+    Admin, ErrorCode, GroupDetails, GroupFilter, GroupState, MembersToRemove,
+};
 
 use super::super::Context;
-use super::super::output::{or_dash, printable};
+use super::super::output::{listed, or_dash, printable};
 use super::settings::note_kept_settings;
 use super::{EXIT_CODES, Exit, Failure, about};
+
+/// The groups that one request deletes. Each is an entry, and commits wait behind those.
+const DELETED_AT_ONCE: usize = 200;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
 pub struct DeleteArguments {
     /// Groups by name; each must be without members
-    #[arg(required = true, value_name = "GROUP")]
+    #[arg(value_name = "GROUP", required_unless_present_any = ["pattern", "idle_for"])]
     groups: Vec<String>,
+    /// Delete the groups without members whose name matches this regular expression somewhere
+    /// [default: only the named groups]
+    #[arg(long = "match", value_name = "REGEX", conflicts_with = "groups")]
+    pattern: Option<Regex>,
+    /// Delete the groups that have had neither a member nor a commit for this long, such as 7d.
+    /// With
+    /// --match, a group must pass both tests [default: any idle time]
+    #[arg(long, value_name = "DURATION", conflicts_with = "groups", value_parser = humantime::parse_duration)]
+    idle_for: Option<Duration>,
     /// Do not fail for a group that does not exist
     #[arg(long)]
     if_exists: bool,
@@ -36,8 +53,12 @@ pub(super) async fn delete(
     arguments: DeleteArguments,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
-    let DeleteArguments { groups, if_exists, dry_run } = arguments;
+    let DeleteArguments { groups, pattern, idle_for, if_exists, dry_run } = arguments;
     let admin = context.global.connect().await?.admin();
+    if groups.is_empty() {
+        let pattern = pattern.as_ref().map_or("", Regex::as_str);
+        return Box::pin(delete_selected(&admin, pattern, idle_for, dry_run, context)).await;
+    }
     let outcomes = admin.delete_groups(groups.iter().cloned(), dry_run).await?;
     let mut failure = None;
     for (group, outcome) in groups.into_iter().zip(outcomes) {
@@ -52,15 +73,72 @@ pub(super) async fn delete(
         if changed && !dry_run {
             note_kept_settings(&admin, &group).await;
         }
-        context.out.either(&Deleted { group, changed, dry_run }, |reported| {
-            match (reported.changed, reported.dry_run) {
-                (true, false) => format!("deleted group {}", printable(&reported.group)),
-                (true, true) => format!("group {} can be deleted", printable(&reported.group)),
-                (false, _) => format!("group {} does not exist", printable(&reported.group)),
-            }
-        })?;
+        context.out.either(&Deleted { group, changed, dry_run }, Deleted::text)?;
     }
     context.finished(failure)
+}
+
+impl Deleted {
+    fn text(&self) -> String {
+        match (self.changed, self.dry_run) {
+            (true, false) => format!("deleted group {}", printable(&self.group)),
+            (true, true) => format!("group {} can be deleted", printable(&self.group)),
+            (false, _) => format!("group {} does not exist", printable(&self.group)),
+        }
+    }
+}
+
+/// Deletes the empty groups that match a pattern and have been idle long enough. A group that is
+/// used again or deleted meanwhile is passed over.
+async fn delete_selected(
+    admin: &Admin,
+    pattern: &str,
+    idle_for: Option<Duration>,
+    dry_run: bool,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    let filter = GroupFilter { states: vec![GroupState::Empty], pattern: pattern.to_owned() };
+    let (listings, details) = admin.list_groups_with_details(&filter).await?;
+    let mut failure = incomplete(&listings.silent_nodes, &details, idle_for.is_some());
+    let all = listings.groups.into_iter().zip(details);
+    let idle = all.filter(|(_, details)| details.idle >= idle_for);
+    let (names, mut count): (Vec<String>, _) = (idle.map(|(it, _)| it.group).collect(), 0);
+    for part in names.chunks(DELETED_AT_ONCE) {
+        let outcomes =
+            admin.delete_idle_groups(part, idle_for.unwrap_or_default(), dry_run).await?;
+        for (group, outcome) in part.iter().cloned().zip(outcomes) {
+            match outcome {
+                Ok(()) => {
+                    count += 1;
+                    context
+                        .out
+                        .either(&Deleted { group, changed: true, dry_run }, Deleted::text)?;
+                }
+                Err(error) if error.is(ErrorCode::GroupNotFound) => {}
+                Err(error) if error.is(ErrorCode::GroupNotEmpty) => {
+                    print_note!("note: group {group:?} is in use again, so it stays");
+                }
+                Err(error) => drop(failure.get_or_insert_with(|| about(&group, &error))),
+            }
+        }
+    }
+    if count == 0 && failure.is_none() {
+        print_note!("note: no group without members fits, so there is nothing to delete");
+    }
+    context.finished(failure)
+}
+
+/// Returns the failure to end with if some groups could not be considered.
+fn incomplete(silent_nodes: &[i32], details: &[GroupDetails], needs_idle: bool) -> Option<Failure> {
+    let message = if !silent_nodes.is_empty() {
+        format!("groups of nodes that did not answer are missing: {}", listed(silent_nodes))
+    } else if needs_idle && details.iter().any(|details| details.idle.is_none()) {
+        "some groups were passed over, because a node older than 0.6.0 reports no idle time"
+            .to_owned()
+    } else {
+        return None;
+    };
+    Some(Failure::new(Exit::Different, message))
 }
 
 #[derive(Debug, Clone, Args)]
