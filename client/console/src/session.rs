@@ -29,6 +29,8 @@ pub(crate) const CHANGE_TIME: Duration = Duration::from_secs(30);
 const LIST_TIME: Duration = Duration::from_millis(1_500);
 const TIME_PER_TOPIC: Duration = Duration::from_millis(1);
 const TIME_PER_GROUP: Duration = Duration::from_millis(5);
+/// The list of groups has the lag of so many: those with members, and then the most recently used.
+const MEASURED_GROUPS: usize = 1_000;
 const ITEMS_PER_CALL: usize = 1_000;
 
 /// A topic, with sums over its partitions.
@@ -69,6 +71,8 @@ impl PartitionTotals {
 pub(crate) struct ListedGroups {
     /// By name, each with its lag if that could be measured.
     pub(crate) groups: Vec<(GroupListing, Option<GroupLag>)>,
+    /// How many groups have no lag here because there are too many.
+    pub(crate) unmeasured: usize,
     pub(crate) silent_nodes: Vec<i32>,
 }
 
@@ -155,13 +159,20 @@ impl Session {
     pub(crate) async fn groups(&self) -> ApiResult<Rc<ListedGroups>> {
         let load = async || {
             let admin = self.reader().await?;
-            let listed = admin.list_groups(&GroupFilter::default()).await?;
-            let calls = listed.groups.chunks(ITEMS_PER_CALL);
-            let calls = calls.map(|some| admin.group_lag(some.iter().map(|it| it.group.clone())));
-            let mut lags = try_join_all(calls).await.unwrap_or_default().into_iter().flatten();
-            let time = list_time(TIME_PER_GROUP, listed.groups.len());
-            let groups = listed.groups.into_iter().map(|it| (it, lags.next().and_then(Result::ok)));
-            Ok((ListedGroups { groups: groups.collect(), silent_nodes: listed.silent_nodes }, time))
+            let (listed, details) = admin.list_groups_with_details(&GroupFilter::default()).await?;
+            let mut by_use: Vec<usize> = (0..listed.groups.len()).collect();
+            by_use.sort_by_key(|index| details[*index].idle);
+            let unmeasured = by_use.split_off(by_use.len().min(MEASURED_GROUPS)).len();
+            let names: Vec<&String> = by_use.iter().map(|at| &listed.groups[*at].group).collect();
+            let calls =
+                names.chunks(ITEMS_PER_CALL).map(|some| admin.group_lag(some.iter().copied()));
+            let lags = try_join_all(calls).await.unwrap_or_default().into_iter().flatten();
+            let mut groups: Vec<_> = listed.groups.into_iter().map(|group| (group, None)).collect();
+            for (index, lag) in by_use.iter().zip(lags) {
+                groups[*index].1 = lag.ok();
+            }
+            let time = list_time(TIME_PER_GROUP, by_use.len());
+            Ok((ListedGroups { groups, unmeasured, silent_nodes: listed.silent_nodes }, time))
         };
         self.groups.get(load).await
     }

@@ -86,7 +86,7 @@ interface GroupRow {
   name: string; state: string; members: number; sum: Maybe<LagSum>; type: Maybe<string>; client_assigned: Maybe<boolean>;
   compacted: boolean; sparkline: Spark;
 }
-interface GroupList extends Page<GroupRow> { silent_nodes: number[] }
+interface GroupList extends Page<GroupRow> { unmeasured: number; silent_nodes: number[] }
 interface Group {
   name: string; state: string; generation: number; assignor: string; coordinator: Maybe<number>; members: number;
   expires_time_ms: Maybe<number>; type: string; client_assigned: boolean; assigning_member: Maybe<string>;

@@ -1,7 +1,7 @@
 //! The pages Consumer groups and Consumer group. `group/lag` and `group/explain` give the JSON of
 //! the commands of those names, a page of it at a time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -106,9 +106,10 @@ pub(super) async fn table(session: &Session, query: &TableQuery, topic: Option<&
     let (listed, admin, matches) =
         (session.groups().await?, session.reader().await?, query.matcher());
     let named = listed.groups.iter().filter(|(group, _)| matches(&group.group));
-    let rows = named.map(|(group, lag)| (group, LagSum::of(lag.as_ref(), topic)));
-    let reads_topic =
-        |sum: &Option<LagSum>| topic.is_none() || sum.as_ref().is_some_and(|it| it.partitions > 0);
+    let rows = named.map(|(group, lag)| (group, LagSum::of(lag.as_ref(), topic).map(Box::new)));
+    let reads_topic = |sum: &Option<Box<LagSum>>| {
+        topic.is_none() || sum.as_ref().is_some_and(|it| it.partitions > 0)
+    };
     let mut rows: Vec<(&GroupListing, _)> = rows.filter(|(_, sum)| reads_topic(sum)).collect();
     query.sort(&mut rows, |(group, sum), column| match column {
         "members" => Some(group.members.into()),
@@ -119,6 +120,10 @@ pub(super) async fn table(session: &Session, query: &TableQuery, topic: Option<&
     });
     let page = query.page(&rows);
     let names: Vec<String> = page.iter().map(|(it, _)| it.group.clone()).collect();
+    let missing = page.iter().filter(|(_, sum)| sum.is_none() && listed.unmeasured > 0);
+    let late = late_sums(&admin, missing.map(|(it, _)| it.group.clone()).collect()).await;
+    let page: Vec<_> =
+        page.iter().map(|(it, sum)| (it, sum.as_deref().or_else(|| late.get(&it.group)))).collect();
     let (protocols, sparklines, compacted) = futures::join!(
         async {
             if names.is_empty() { Ok(Vec::new()) } else { admin.group_protocols(&names).await }
@@ -137,8 +142,17 @@ pub(super) async fn table(session: &Session, query: &TableQuery, topic: Option<&
         })
     });
     Ok(
-        json!({ "total": rows.len(), "rows": page.collect::<Vec<_>>(), "silent_nodes": listed.silent_nodes }),
+        json!({ "total": rows.len(), "rows": page.collect::<Vec<_>>(), "unmeasured": listed.unmeasured, "silent_nodes": listed.silent_nodes }),
     )
+}
+
+/// Measures the groups of a page that the whole list has left out.
+async fn late_sums(admin: &Admin, names: Vec<String>) -> BTreeMap<String, LagSum> {
+    if names.is_empty() {
+        return BTreeMap::new();
+    }
+    let lags = admin.group_lag(names).await.unwrap_or_default().into_iter().flatten();
+    lags.filter_map(|lag| Some((lag.group.clone(), LagSum::of(Some(&lag), None)?))).collect()
 }
 
 pub(super) async fn list(call: &ApiCall) -> ApiResult {

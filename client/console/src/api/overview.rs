@@ -179,7 +179,9 @@ mod tests {
 
     #[test]
     fn the_lag_is_unknown_unless_all_groups_were_seen() {
-        let gap = |silent_nodes| unmeasured_lag(&ListedGroups { groups: Vec::new(), silent_nodes });
+        let gap = |silent_nodes| {
+            unmeasured_lag(&ListedGroups { groups: Vec::new(), unmeasured: 0, silent_nodes })
+        };
         assert!(gap(Vec::new()).is_none() && gap(vec![2]).is_some());
     }
 }

@@ -64,7 +64,11 @@ export function GroupTable({ topic }) {
   const empty = html`<${Empty} title=${topic ? 'No group reads this topic' : 'No consumer groups yet'}>
     A group begins with its first member, as in <code>waymark consume TOPIC --group NAME</code>.
   <//>`;
-  return html`<${SilentNodes} nodes=${polled.data?.silent_nodes} />
+  const unmeasured = polled.data?.unmeasured ? html`<${Banner} tone="unknown">
+    <b>There are too many groups to measure them all:</b> ${topic ? 'this list' : 'sorting by lag'} leaves out the
+    ${' '}${plural(polled.data.unmeasured, 'group')} that have been idle longest. To see one, filter all groups by its name.
+  <//>` : null;
+  return html`<${SilentNodes} nodes=${polled.data?.silent_nodes} />${unmeasured}
     <${Card} title=${polled.data ? plural(polled.data.total, 'group') : 'Groups'} tools=${html`<${Filter} label="Filter by name" />`}>
       <${PagedTable} label="Consumer groups" polled=${polled} columns=${Object.values(GROUP_COLUMNS)}
         id=${(/** @type {GroupRow} */ row) => row.name} usualSort="-lag_ms" empty=${empty} />
