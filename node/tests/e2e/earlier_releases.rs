@@ -7,8 +7,9 @@ use std::process::Command;
 use rustix::process::Signal;
 use tempfile::TempDir;
 use waymark_client::{Client, ProducerRecord};
+use waymark_node::storage::shard_store::is_row_file;
 
-use crate::cluster::Program;
+use crate::cluster::{Program, eventually};
 use crate::delivery_log::Ledger;
 use crate::resources::Turn;
 use crate::single_node::SingleNode;
@@ -36,20 +37,31 @@ async fn assert_whole(node: &SingleNode, client: &Client, more: &[&str]) {
 }
 
 async fn opens_whole(archive: &Path) {
-    let node = SingleNode::configure("");
+    // After the upgrade, the old program's groups move to a row file.
+    let node = SingleNode::configure(
+        "row_file_bytes = '0 B'\n[consensus]\ncheckpoint_interval = '200 ms'",
+    );
     let mut unpack = Command::new("tar");
     assert!(unpack.arg("-xzf").arg(archive).current_dir(&node.folder).status().unwrap().success());
     let (running, client) = node.start().await;
     assert_whole(&node, &client, &[]).await;
+    let history = node.call("group history billing").await;
 
     node.call("cluster upgrade --finish").await;
     let producer = Ledger::producer(&client).await;
     let record = ProducerRecord::new("orders").partition(1).key("c").value("third");
     producer.send(record).await.unwrap().await.unwrap();
+    eventually("a checkpoint has packed groups", async || {
+        let files = Command::new("find").arg(node.folder.path()).output().unwrap().stdout;
+        let files = String::from_utf8(files).unwrap();
+        files.lines().any(is_row_file).then_some(()).ok_or(files.clone())
+    })
+    .await;
     running.signal(Signal::KILL);
     running.wait().await;
     let (_running, client) = node.start().await;
     assert_whole(&node, &client, &["c:third"]).await;
+    assert_eq!(node.call("group history billing").await, history);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

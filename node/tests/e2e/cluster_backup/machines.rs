@@ -20,19 +20,26 @@ pub(crate) struct Machines {
     folder: TempDir,
     addresses: Vec<String>,
     running: BTreeMap<usize, Child>,
+    /// Settings that the nodes get from their environment.
+    pub(crate) variables: &'static [(&'static str, &'static str)],
     _turn: Turn,
 }
 
 impl Machines {
     pub(crate) fn new(nodes: usize) -> Self {
         let (folder, _turn) = (TempDir::new().unwrap(), Turn::wait());
-        let mut new = Self { folder, addresses: Vec::new(), running: BTreeMap::new(), _turn };
+        let mut new =
+            Self { folder, addresses: Vec::new(), running: BTreeMap::new(), variables: &[], _turn };
         new.replace(nodes);
         new
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.addresses.clone()
     }
 
     /// Destroys the cluster, and configures an open one on new ports.
@@ -72,7 +79,7 @@ impl Machines {
             let mut node = self
                 .shell(&format!("exec waymark node --until-stdin-closes --config node-{id}.toml"));
             let log = self.path(&format!("node-{id}.log"));
-            node.stdin(Stdio::piped());
+            node.stdin(Stdio::piped()).envs(self.variables.iter().copied());
             node.stdout(File::options().create(true).append(true).open(log).unwrap());
             self.running.entry(id).or_insert_with(|| node.spawn().unwrap());
         }
