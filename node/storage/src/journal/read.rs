@@ -20,6 +20,9 @@ use crate::raft_record::{EntryKind, LogEntry, LogId};
 const READ_BYTES: u64 = 1 << 20;
 /// … unless more than this many bytes of other shards lie between them.
 const READ_GAP: u64 = 64 * 1024;
+/// A shorter payload is copied out of the bytes that were read. Those are mostly of other shards,
+/// and a page of offset commits would otherwise keep hundreds of times its size in memory.
+const COPIED_BELOW: usize = 16 << 10;
 /// Maximum attempts of a read. An entry moves only when its file is recycled, which takes several
 /// flushes, so this many moves in a row cannot be a race.
 const ATTEMPTS: usize = 16;
@@ -137,7 +140,7 @@ async fn fetch(
                         JournalFrame { key: owner, fact: FrameFact::Entry(entry), .. },
                         _,
                         _,
-                    )) if owner == key && same(&entry) => entry.payload,
+                    )) if owner == key && same(&entry) => detached(entry.payload),
                     _ => return Ok(Err((*id, *location, file.clone()))),
                 }
             }
@@ -145,6 +148,10 @@ async fn fetch(
         entries.push(LogEntry { id: *id, kind: *kind, payload });
     }
     Ok(Ok(entries))
+}
+
+fn detached(payload: Bytes) -> Bytes {
+    if payload.len() < COPIED_BELOW { Bytes::copy_from_slice(&payload) } else { payload }
 }
 
 /// Bytes of one file, read ahead for the entries that follow.
