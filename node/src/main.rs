@@ -4,6 +4,11 @@ mod commands;
 
 use std::process::ExitCode;
 
+/// A node makes many small allocations. With glibc's allocator, they took a quarter of the CPU time
+/// of offset commits.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     commands::run()
 }
