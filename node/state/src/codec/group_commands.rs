@@ -282,22 +282,12 @@ pub(crate) fn expel_cause(number: i32) -> Result<ExpelCause, DecodeError> {
     named_in(&EXPEL_CAUSES, number).ok_or(DecodeError::OutOfRange("expel cause"))
 }
 
-/// Ordered by the numbering of `waymark.v1.OffsetChangeKind`.
-const CHANGE_KINDS: [ChangeKind; 6] = [
-    ChangeKind::Commit,
-    ChangeKind::Handoff,
-    ChangeKind::Reset,
-    ChangeKind::Undo,
-    ChangeKind::Delete,
-    ChangeKind::Expiry,
-];
-
 pub(crate) fn kind_number(kind: ChangeKind) -> i32 {
-    number_in(&CHANGE_KINDS, kind)
+    number_in(&ChangeKind::ALL, kind)
 }
 
 pub(crate) fn change_kind(number: i32) -> Result<ChangeKind, DecodeError> {
-    named_in(&CHANGE_KINDS, number).ok_or(DecodeError::OutOfRange("kind of change"))
+    named_in(&ChangeKind::ALL, number).ok_or(DecodeError::OutOfRange("kind of change"))
 }
 
 /// Returns the 1-based position of `value` in `all`. The number 0 is unused.

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use super::group::Actor;
-use super::ledger::{ChangeKind, LedgerFact};
+use super::ledger::{ChangeKind, LedgerFact, MOST};
 
 /// The fact stands for several commits.
 const FOLDED: u8 = 1;
@@ -23,16 +23,6 @@ const JUMPED: u8 = 4;
 const REMOVED: u8 = 8;
 /// The kind, the cause, the generation or the author differs from that of the previous fact.
 const ATTRIBUTES: u8 = 16;
-
-/// Ordered by their stored numbers.
-const KINDS: [ChangeKind; 6] = [
-    ChangeKind::Commit,
-    ChangeKind::Handoff,
-    ChangeKind::Reset,
-    ChangeKind::Undo,
-    ChangeKind::Delete,
-    ChangeKind::Expiry,
-];
 
 /// The room that a new fact usually needs at most, in bytes.
 const FACT_BYTES: usize = 32;
@@ -74,6 +64,7 @@ impl PlainFact {
         author: 0,
     };
 
+    #[inline]
     fn write(&self, previous: &Self, bytes: &mut Vec<u8>) {
         let is_folded = self.count != 1 || self.first_time_ms != self.time_ms;
         let jump = self.before.filter(|_| self.before != previous.after);
@@ -100,7 +91,7 @@ impl PlainFact {
             put_signed(bytes, after.wrapping_sub(self.before.unwrap_or(0)));
         }
         if has_attributes {
-            let kind = KINDS.iter().position(|kind| *kind == self.kind).unwrap_or(0);
+            let kind = ChangeKind::ALL.iter().position(|kind| *kind == self.kind).unwrap_or(0);
             put_unsigned(bytes, kind as u64);
             put_signed(bytes, self.cause.into());
             put_signed(bytes, self.generation.into());
@@ -108,33 +99,33 @@ impl PlainFact {
         }
     }
 
-    /// Reads the fact that follows this one. Returns `None` if the bytes end or are malformed.
-    fn read_next(&self, bytes: &mut &[u8]) -> Option<Self> {
+    /// Becomes the fact that follows this one. Returns `None` if the bytes end or are malformed.
+    #[inline]
+    fn advance(&mut self, bytes: &mut &[u8]) -> Option<()> {
         let flags = *bytes.split_off_first()?;
-        let mut fact = *self;
-        fact.sequence = self.sequence.wrapping_add(take_unsigned(bytes)?);
-        fact.time_ms = self.time_ms.wrapping_add(take_signed(bytes)?);
-        (fact.count, fact.first_time_ms) = (1, fact.time_ms);
+        self.sequence = self.sequence.wrapping_add(take_unsigned(bytes)?);
+        self.time_ms = self.time_ms.wrapping_add(take_signed(bytes)?);
+        (self.count, self.first_time_ms) = (1, self.time_ms);
         if flags & FOLDED != 0 {
-            fact.count = take_unsigned(bytes)?.try_into().ok()?;
-            fact.first_time_ms = fact.time_ms.wrapping_sub(take_signed(bytes)?);
+            self.count = take_unsigned(bytes)?.try_into().ok()?;
+            self.first_time_ms = self.time_ms.wrapping_sub(take_signed(bytes)?);
         }
-        fact.before = match flags & (FIRST | JUMPED) {
+        self.before = match flags & (FIRST | JUMPED) {
             0 => self.after,
             JUMPED => Some(take_signed(bytes)?),
             _ => None,
         };
-        fact.after = match flags & REMOVED {
-            0 => Some(fact.before.unwrap_or(0).wrapping_add(take_signed(bytes)?)),
+        self.after = match flags & REMOVED {
+            0 => Some(self.before.unwrap_or(0).wrapping_add(take_signed(bytes)?)),
             _ => None,
         };
         if flags & ATTRIBUTES != 0 {
-            fact.kind = *KINDS.get(usize::try_from(take_unsigned(bytes)?).ok()?)?;
-            fact.cause = take_signed(bytes)?.try_into().ok()?;
-            fact.generation = take_signed(bytes)?.try_into().ok()?;
-            fact.author = take_unsigned(bytes)?.try_into().ok()?;
+            self.kind = *ChangeKind::ALL.get(usize::try_from(take_unsigned(bytes)?).ok()?)?;
+            self.cause = take_signed(bytes)?.try_into().ok()?;
+            self.generation = take_signed(bytes)?.try_into().ok()?;
+            self.author = take_unsigned(bytes)?.try_into().ok()?;
         }
-        Some(fact)
+        Some(())
     }
 }
 
@@ -154,9 +145,8 @@ impl History {
     pub(crate) fn from_row(bytes: &[u8], authors: Vec<Arc<Author>>, next: u64) -> Option<Self> {
         let (mut rest, mut fact) = (bytes, PlainFact::ORIGIN);
         while !rest.is_empty() {
-            let is_possible =
-                |fact: &PlainFact| fact.author < authors.len() && fact.sequence < next;
-            fact = fact.read_next(&mut rest).filter(is_possible)?;
+            fact.advance(&mut rest)
+                .filter(|()| fact.author < authors.len() && fact.sequence < next)?;
         }
         Some(Self { bytes: bytes.into(), authors, is_cut: false })
     }
@@ -170,9 +160,8 @@ impl History {
     }
 
     pub(super) fn plain_facts(&self) -> impl Iterator<Item = PlainFact> + '_ {
-        let mut rest = &*self.bytes;
-        let first = PlainFact::ORIGIN.read_next(&mut rest);
-        std::iter::successors(first, move |fact| fact.read_next(&mut rest))
+        let (mut rest, mut fact) = (&*self.bytes, PlainFact::ORIGIN);
+        std::iter::from_fn(move || fact.advance(&mut rest).map(|()| fact))
     }
 
     pub(super) fn facts(&self) -> impl Iterator<Item = LedgerFact> + '_ {
@@ -198,14 +187,13 @@ impl History {
 
     /// Returns all facts, followed by a new one. [`Self::replace`] stores them.
     pub(super) fn followed_by(&mut self, fact: &LedgerFact, author: Arc<Author>) -> Vec<PlainFact> {
-        let known = self.authors.iter().rposition(|known| *known == author);
-        let author = known.unwrap_or_else(|| {
+        let author = position_of(&self.authors, &author).unwrap_or_else(|| {
             self.authors.reserve_exact(1);
             self.authors.push(author);
             self.authors.len() - 1
         });
         // No fact is shorter than three bytes.
-        let mut facts = Vec::with_capacity(self.bytes.len() / 3 + 1);
+        let mut facts = Vec::with_capacity(MOST.min(self.bytes.len() / 3) + 1);
         facts.extend(self.plain_facts());
         facts.push(PlainFact {
             sequence: fact.sequence,
@@ -238,19 +226,26 @@ impl History {
 
     /// Drops the authors that no fact has, and renumbers the others in the order of their facts.
     fn keep_authors_of(&mut self, facts: &mut [PlainFact]) {
-        let mut positions = vec![None; self.authors.len()];
-        let mut kept = Vec::with_capacity(self.authors.len());
+        let mut old: Vec<_> = self.authors.drain(..).map(|author| (Some(author), 0)).collect();
         for fact in facts {
-            let old = fact.author;
-            fact.author = *positions[old].get_or_insert_with(|| {
-                kept.push(Arc::clone(&self.authors[old]));
-                kept.len() - 1
-            });
+            let (author, position) = &mut old[fact.author];
+            if let Some(author) = author.take() {
+                *position = self.authors.len();
+                self.authors.push(author);
+            }
+            fact.author = *position;
         }
-        self.authors = kept;
+        self.authors.shrink_to_fit();
     }
 }
 
+/// Finds an author in a list without duplicates. Most are shared, and need no comparison of text.
+pub(crate) fn position_of(all: &[Arc<Author>], author: &Arc<Author>) -> Option<usize> {
+    let shared = all.iter().position(|known| Arc::ptr_eq(known, author));
+    shared.or_else(|| all.iter().position(|known| known == author))
+}
+
+#[inline]
 fn put_unsigned(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         bytes.push(number.to_le_bytes()[0] | 0x80);
@@ -260,10 +255,12 @@ fn put_unsigned(bytes: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Writes a number in zigzag encoding, in which small negative numbers are short too.
+#[inline]
 fn put_signed(bytes: &mut Vec<u8>, number: i64) {
     put_unsigned(bytes, ((number << 1) ^ (number >> 63)).cast_unsigned());
 }
 
+#[inline]
 fn take_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     let (mut number, mut shift) = (0, 0);
     loop {
@@ -276,6 +273,7 @@ fn take_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     }
 }
 
+#[inline]
 fn take_signed(bytes: &mut &[u8]) -> Option<i64> {
     let number = take_unsigned(bytes)?;
     Some((number >> 1).cast_signed() ^ -(number & 1).cast_signed())
@@ -301,7 +299,8 @@ mod tests {
         let number = || prop_oneof![0_i64..3, any::<i64>(), Just(i64::MIN), Just(i64::MAX)];
         let times = (number(), number(), prop_oneof![Just(1_u32), any::<u32>()]);
         let offsets = (prop::option::of(number()), prop::option::of(number()));
-        let attributes = (prop::sample::select(&KINDS), -1..2, prop_oneof![0..2, any::<i32>()]);
+        let attributes =
+            (prop::sample::select(&ChangeKind::ALL), -1..2, prop_oneof![0..2, any::<i32>()]);
         (0..u64::MAX, times, offsets, attributes, "[ab]?", "[ab]?").prop_map(
             |(sequence, times, (before, after), (kind, cause, generation), member, note)| {
                 LedgerFact {

@@ -78,6 +78,12 @@ pub enum ChangeKind {
     Expiry,
 }
 
+impl ChangeKind {
+    /// Ordered as in `waymark.v1.OffsetChangeKind`. Entries and rows store a kind by its position.
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Commit, Self::Handoff, Self::Reset, Self::Undo, Self::Delete, Self::Expiry];
+}
+
 /// A partition's committed offset at a past time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PastOffset {
@@ -105,6 +111,8 @@ pub struct Ledger {
     next: u64,
     /// The facts that the entry being applied has touched.
     pub(super) dirty: Vec<(TopicPartition, u64, RowChange)>,
+    /// The author of the latest of them. Most entries have one author for many partitions.
+    pub(super) latest_author: Option<Arc<Author>>,
 }
 
 impl Ledger {
@@ -117,6 +125,7 @@ impl Ledger {
         fact.sequence = self.next;
         self.next += 1;
         let author = self.author_of(at, &fact);
+        self.latest_author = Some(Arc::clone(&author));
         let history = self.partitions.entry(at).or_default();
         let mut facts = history.followed_by(&fact, author);
         self.dirty.push((at, fact.sequence, RowChange::Added));
@@ -134,12 +143,15 @@ impl Ledger {
         history.replace(facts);
     }
 
-    /// Returns the author of a fact. It is shared with the partition's own facts or with those of
-    /// the partition before it, if they have the same.
+    /// Returns the author of a fact. It is shared with the entry's previous fact, the partition's
+    /// own facts or those of the partition before it, if they have the same.
     fn author_of(&self, at: TopicPartition, fact: &LedgerFact) -> Arc<Author> {
-        let near = self.partitions.range(..=at).rev().take(2);
-        let mut authors = near.flat_map(|(_, history)| history.authors().iter().rev());
-        let known = authors.find(|author| author.actor == fact.actor && author.note == fact.note);
+        let is_same =
+            |author: &&Arc<Author>| author.actor == fact.actor && author.note == fact.note;
+        let known = self.latest_author.as_ref().filter(is_same).or_else(|| {
+            let near = self.partitions.range(..=at).rev().take(2);
+            near.flat_map(|(_, history)| history.authors().iter().rev()).find(is_same)
+        });
         let new = || Arc::new(Author { actor: Arc::clone(&fact.actor), note: fact.note.clone() });
         known.map_or_else(new, Arc::clone)
     }

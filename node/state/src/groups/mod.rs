@@ -95,21 +95,26 @@ pub(crate) struct Dirty {
     pub(crate) groups: BTreeSet<String>,
     /// Events, by group.
     pub(crate) events: BTreeMap<String, BTreeSet<u64>>,
-    /// Facts of the ledger, by group, each with whether it has never had a row.
+    /// Facts of the ledger, by group, each with whether it has never had a row. Packed rows need
+    /// only the group.
     pub(crate) facts: BTreeMap<String, BTreeMap<(TopicPartition, u64), bool>>,
 }
 
 impl Dirty {
-    fn history_of(&mut self, name: &str, group: &mut Group) {
+    fn history_of(&mut self, name: &str, group: &mut Group, is_packed: bool) {
         let events = std::mem::take(&mut group.events.dirty);
         if !events.is_empty() {
             self.events.entry(name.to_owned()).or_default().extend(events);
         }
         let facts = std::mem::take(&mut group.ledger.dirty);
+        group.ledger.latest_author = None;
         if facts.is_empty() {
             return;
         }
         let known = self.facts.entry(name.to_owned()).or_default();
+        if is_packed {
+            return;
+        }
         for (at, sequence, change) in facts {
             match known.entry((at, sequence)) {
                 // Most commits of a busy group are folded before a drain, and need no row at all.
@@ -190,7 +195,7 @@ impl Groups {
             self.dirty.made = true;
         }
         group.update_share_topics(&name, &self.offsets);
-        self.dirty.history_of(&name, &mut group);
+        self.dirty.history_of(&name, &mut group, self.is_packed);
         self.dirty.groups.insert(name.clone());
         self.by_name.insert(name, group);
     }
@@ -204,7 +209,7 @@ impl Groups {
         let Some(mut group) = self.by_name.remove(name) else { return Err(Refusal::NoGroup) };
         group.events.forget();
         group.ledger.forget(|_| true);
-        self.dirty.history_of(name, &mut group);
+        self.dirty.history_of(name, &mut group, self.is_packed);
         self.dirty.groups.insert(name.to_owned());
         Ok(Changed { notifies: true, ..Changed::default() })
     }
@@ -221,7 +226,7 @@ impl Groups {
             }
             let Some(group) = self.by_name.get_mut(name) else { continue };
             group.ledger.forget(|at| at.topic == topic);
-            self.dirty.history_of(name, group);
+            self.dirty.history_of(name, group, self.is_packed);
             self.dirty.groups.insert(name.clone());
         }
         names.len() as u64
@@ -234,7 +239,7 @@ impl Groups {
         let has_facts = |group: &Group| group.ledger.partitions().any(|at| at.topic == topic);
         for (name, group) in self.by_name.iter_mut().filter(|(_, group)| has_facts(group)) {
             group.ledger.forget(|at| at.topic == topic);
-            self.dirty.history_of(name, group);
+            self.dirty.history_of(name, group, self.is_packed);
             // With the fact rows removed, the group row must persist the next sequence number.
             self.dirty.groups.insert(name.clone());
         }

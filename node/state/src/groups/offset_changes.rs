@@ -62,7 +62,7 @@ impl Groups {
             self.put(name, group, made);
         } else {
             // An ordinary commit leaves the group's own row as it is.
-            self.dirty.history_of(&name, &mut group);
+            self.dirty.history_of(&name, &mut group, self.is_packed);
             self.by_name.insert(name, group);
         }
         outcome

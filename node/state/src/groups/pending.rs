@@ -44,7 +44,7 @@ impl Groups {
             freed.iter().for_each(|at| group.restart(*at));
             self.dirty.groups.insert(name.to_owned());
         }
-        self.dirty.history_of(name, group);
+        self.dirty.history_of(name, group, self.is_packed);
         !freed.is_empty()
     }
 }

@@ -56,7 +56,7 @@ impl Groups {
             };
             let change = ChangeContext { time_ms, actor: Arc::default() };
             group.record_commit(commit, &BTreeMap::new(), &change, &mut self.offsets);
-            self.dirty.history_of(name, group);
+            self.dirty.history_of(name, group, self.is_packed);
         }
         stored(&self.offsets)
     }

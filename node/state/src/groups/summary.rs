@@ -1,7 +1,6 @@
 //! What lists, expiry and resource quotas need to know about a group. An evicted group keeps only
 //! this in memory, so none of them has to load it.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use waymark_proto::ids::TopicId;
@@ -62,19 +61,27 @@ pub struct GroupTraits {
 impl GroupSummary {
     pub(super) fn of(view: GroupView<'_>, is_pinned: bool, checksum: RowChecksum) -> Self {
         let GroupView { group, offsets } = view;
-        let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-        let metadata = offsets.commits().filter_map(|(_, commit)| commit.metadata.as_ref());
-        let excess = metadata.map(|metadata| metadata.len().saturating_sub(FREE_METADATA_BYTES));
-        let commit_times = offsets.commits().map(|(_, commit)| commit.commit_time_ms);
-        let partitions = offsets.commits().map(|(at, _)| at).chain(group.ledger.partitions());
-        let mut topics = BTreeSet::new();
-        topics.extend(partitions.map(|at| at.topic));
+        let (mut commits, mut positions, mut excess_bytes, mut last_commit_ms) = (0, 0, 0, None);
+        let mut topics: Vec<TopicId> = Vec::new();
+        let mut add_topic =
+            |topic| topics.extend(Some(topic).filter(|it| topics.last() != Some(it)));
+        for (at, commit) in offsets.commits() {
+            let metadata_bytes = commit.metadata.as_ref().map_or(0, String::len);
+            commits += 1;
+            positions += u32::from(commit.is_position());
+            excess_bytes += metadata_bytes.saturating_sub(FREE_METADATA_BYTES);
+            last_commit_ms = last_commit_ms.max(Some(commit.commit_time_ms));
+            add_topic(at.topic);
+        }
+        group.ledger.partitions().for_each(|at| add_topic(at.topic));
+        topics.sort_unstable();
+        topics.dedup();
         Self {
             generation: group.generation,
-            commits: count(offsets.commits().count()),
-            positions: count(offsets.positions().count()),
-            excess_metadata_bytes: excess.sum::<usize>() as u64,
-            last_commit_ms: commit_times.max().unwrap_or(0),
+            commits,
+            positions,
+            excess_metadata_bytes: excess_bytes as u64,
+            last_commit_ms: last_commit_ms.unwrap_or(0),
             last_event_ms: group.events.newest().map_or(0, |event| event.time_ms),
             empty_since_ms: group.empty_since_ms,
             expires_ms: group.expires_ms,
@@ -83,7 +90,7 @@ impl GroupSummary {
                 assignor: group.assignor,
                 protocol: group.protocol.clone(),
                 client_assigned: group.client_assigned.clone(),
-                topics: topics.into_iter().collect(),
+                topics,
             }),
             is_pinned,
             checksum,

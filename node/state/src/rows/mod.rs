@@ -179,6 +179,21 @@ impl ShardState {
         rows
     }
 
+    /// Returns the groups whose packed rows have changed since they were last drained.
+    #[must_use]
+    pub fn changed_groups(&self) -> Vec<String> {
+        let names = self.groups.is_packed.then(|| packed_group::changed_names(&self.groups));
+        names.into_iter().flatten().collect()
+    }
+
+    /// Drains one of the [`Self::changed_groups`] ahead of [`Self::drain_rows`], which then has less
+    /// to do. These rows must be stored together with those, and a later row replaces an earlier one.
+    pub fn drain_group(&mut self, name: &str) -> Vec<Row> {
+        let mut rows = Vec::new();
+        packed_group::drain_group(&mut self.groups, name, &mut rows);
+        rows
+    }
+
     /// Rebuilds a state from the latest value of every row ever drained, given in any order. A
     /// group of which only the summary is given counts as evicted.
     ///

@@ -3,7 +3,6 @@
 //! summary.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem::take;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -17,7 +16,7 @@ use super::packed_keys::{PAGE_PARTITIONS, PackedKey, RowChecksum, page_of};
 use super::{RowError, group, offset, read, row};
 use crate::codec::DecodeError;
 use crate::codec::values::{actor, stored_actor};
-use crate::groups::history::{Author, History};
+use crate::groups::history::{Author, History, position_of};
 use crate::groups::{Group, GroupSummary, GroupView, Groups, OffsetsView, SavedRows};
 use crate::offsets::OffsetMap;
 use crate::reply::Row;
@@ -26,41 +25,48 @@ use crate::shard::NotLoaded;
 const FAMILY: &str = "packed group";
 
 /// What has changed in a group since the last drain.
-#[derive(Default)]
 struct ChangedRows {
     has_new_head: bool,
     pages: BTreeSet<TopicPartition>,
 }
 
 pub(super) fn drain(groups: &mut Groups, rows: &mut Vec<Row>) {
-    for (name, changes) in take_changes(groups) {
-        // Of an evicted group, only the summary can have changed.
-        if !groups.evicted.contains_key(&*name) {
-            drain_content(groups, &name, changes, rows);
-        }
-        let removal = || Row { key: PackedKey::Summary(&name).encode(), value: None };
-        rows.push(groups.summary(&name).map_or_else(removal, |summary| summary.row(&name)));
+    for name in changed_names(groups) {
+        drain_group(groups, &name, rows);
     }
     rows.sort_by(|one, other| one.key.cmp(&other.key));
 }
 
-fn take_changes(groups: &mut Groups) -> BTreeMap<String, ChangedRows> {
-    let mut all: BTreeMap<String, ChangedRows> = BTreeMap::new();
-    let dirty = &mut groups.dirty;
-    for name in take(&mut dirty.groups).into_iter().chain(take(&mut dirty.events).into_keys()) {
-        all.entry(name).or_default().has_new_head = true;
-    }
-    // A fact changes only together with its offset, or else it is removed with its whole page.
-    for (name, partitions) in take(&mut groups.offsets.dirty) {
-        let pages = partitions.into_iter().map(page_of);
-        all.entry(name).or_default().pages.extend(pages);
-    }
+pub(super) fn changed_names(groups: &Groups) -> BTreeSet<String> {
+    let Groups { dirty, offsets, .. } = groups;
     // The summary says whether a group has pending offsets.
-    let pending = groups.offsets.pending.dirty.iter().map(|(name, _)| name.clone());
-    for name in take(&mut dirty.facts).into_keys().chain(pending) {
-        all.entry(name).or_default();
+    let pending = offsets.pending.dirty.iter().map(|(name, _)| name);
+    let histories = dirty.events.keys().chain(dirty.facts.keys());
+    let mut names = BTreeSet::new();
+    names.extend(offsets.dirty.keys().chain(&dirty.groups).chain(histories).chain(pending));
+    names.into_iter().cloned().collect()
+}
+
+pub(super) fn drain_group(groups: &mut Groups, name: &str, rows: &mut Vec<Row>) {
+    let changes = take_changes(groups, name);
+    // Of an evicted group, only the summary can have changed.
+    if !groups.evicted.contains_key(name) {
+        drain_content(groups, name, changes, rows);
     }
-    all
+    let removal = || Row { key: PackedKey::Summary(name).encode(), value: None };
+    rows.push(groups.summary(name).map_or_else(removal, |summary| summary.row(name)));
+}
+
+fn take_changes(groups: &mut Groups, name: &str) -> ChangedRows {
+    let has_new_events = groups.dirty.events.remove(name).is_some();
+    let mut changes = ChangedRows {
+        has_new_head: groups.dirty.groups.remove(name) || has_new_events,
+        pages: BTreeSet::new(),
+    };
+    // A fact changes only together with its offset, or else it is removed with its whole page.
+    groups.dirty.facts.remove(name);
+    changes.pages.extend(groups.offsets.dirty.remove(name).into_iter().flatten().map(page_of));
+    changes
 }
 
 fn drain_content(groups: &mut Groups, name: &str, mut changes: ChangedRows, rows: &mut Vec<Row>) {
@@ -118,7 +124,7 @@ fn partition_in(first: TopicPartition, position: u32) -> Option<TopicPartition> 
 }
 
 fn stored_page(view: GroupView<'_>, first: TopicPartition) -> Option<OffsetPageRow> {
-    let (mut authors, mut partitions): (Vec<&Arc<Author>>, _) = (Vec::new(), Vec::new());
+    let (mut authors, mut partitions): (Vec<Arc<Author>>, _) = (Vec::new(), Vec::new());
     for position in 0..PAGE_PARTITIONS.unsigned_abs() {
         let at = partition_in(first, position)?;
         let commit = view.offsets.commit(at).filter(|_| !mutants::planted!("offsets-forgotten"));
@@ -127,8 +133,8 @@ fn stored_page(view: GroupView<'_>, first: TopicPartition) -> Option<OffsetPageR
             continue;
         }
         let numbers = history.into_iter().flat_map(History::authors).map(|author| {
-            let number = authors.iter().position(|known| *known == author).unwrap_or_else(|| {
-                authors.push(author);
+            let number = position_of(&authors, author).unwrap_or_else(|| {
+                authors.push(Arc::clone(author));
                 authors.len() - 1
             });
             u32::try_from(number).unwrap_or(u32::MAX)
@@ -190,11 +196,12 @@ impl NotLoaded {
             offsets: OffsetMap::new(),
             saved: SavedRows { head: RowChecksum::of(key, value), pages: BTreeMap::new() },
         };
+        let mut authors = Vec::new();
         for (key, value) in pages {
             let PackedKey::Page(_, first) = PackedKey::read(key)? else {
                 return Err(impossible("it has one head"));
             };
-            unpacked.add_page(first, read(FAMILY, value)?)?;
+            authors = unpacked.add_page(first, read(FAMILY, value)?, &authors)?;
             unpacked.saved.pages.insert(first, RowChecksum::of(key, value));
         }
         Ok(unpacked)
@@ -227,9 +234,17 @@ impl UnpackedGroup {
         self.name == group.name && self.summary == group.summary
     }
 
-    fn add_page(&mut self, first: TopicPartition, page: OffsetPageRow) -> Result<(), RowError> {
+    /// Returns the page's authors. It shares those that the previous page had too.
+    fn add_page(
+        &mut self,
+        first: TopicPartition,
+        page: OffsetPageRow,
+        previous: &[Arc<Author>],
+    ) -> Result<Vec<Arc<Author>>, RowError> {
         let author = |stored: StoredAuthor| {
-            Arc::new(Author { actor: Arc::new(actor(stored.actor)), note: stored.note })
+            let author = Author { actor: Arc::new(actor(stored.actor)), note: stored.note };
+            let known = previous.iter().find(|known| ***known == author);
+            known.map_or_else(|| Arc::new(author), Arc::clone)
         };
         let authors: Vec<Arc<Author>> = page.authors.into_iter().map(author).collect();
         let ledger = &mut self.group.ledger;
@@ -250,7 +265,7 @@ impl UnpackedGroup {
             history.is_cut = partition.is_cut && !mutants::planted!("ledger-forgets-its-end");
             ledger.partitions.insert(at, history);
         }
-        Ok(())
+        Ok(authors)
     }
 }
 

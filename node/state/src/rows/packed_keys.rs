@@ -31,6 +31,12 @@ impl RowChecksum {
         let crc = crc32c::crc32c_append(crc32c::crc32c(key), value);
         Self((value.len() as u64) << 32 | u64::from(crc))
     }
+
+    /// Returns the size of the rows' values. It may be too high by one byte for each row.
+    #[must_use]
+    pub fn bytes(self) -> u64 {
+        self.0 >> 32
+    }
 }
 
 impl AddAssign for RowChecksum {

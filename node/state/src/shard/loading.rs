@@ -83,6 +83,15 @@ impl ShardState {
         groups.dirty.groups.extend(groups.by_name.keys().cloned());
     }
 
+    /// Returns the size at the last drain of the groups whose offsets have changed since. The next
+    /// drain writes about so much at most, apart from new groups.
+    #[must_use]
+    pub fn changed_group_bytes(&self) -> u64 {
+        let changed = self.groups.offsets.dirty.keys();
+        let saved = changed.filter_map(|name| self.groups.saved.get(name));
+        saved.map(|rows| rows.checksum().bytes()).sum()
+    }
+
     /// Returns the number of loaded groups.
     #[must_use]
     pub fn loaded_group_count(&self) -> usize {

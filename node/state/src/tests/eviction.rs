@@ -34,16 +34,27 @@ impl EvictingReplica {
 
     fn checkpoint(&mut self) -> Vec<Row> {
         let rows = self.state.drain_rows();
+        self.store(&rows);
+        rows
+    }
+
+    fn drain_one_group_ahead(&mut self) {
+        if let Some(name) = self.state.changed_groups().first() {
+            let rows = self.state.drain_group(name);
+            self.store(&rows);
+        }
+    }
+
+    fn store(&mut self, rows: &[Row]) {
         if rows.iter().any(|row| is_packed(&row.key)) {
             self.table.retain(|key, _| !is_unpacked_group(key));
         }
-        for row in rows.clone() {
+        for row in rows.iter().cloned() {
             match row.value {
                 Some(value) => self.table.insert(row.key, value),
                 None => self.table.remove(&row.key),
             };
         }
-        rows
     }
 
     fn evict(&mut self, most_bytes: usize) {
@@ -131,6 +142,7 @@ proptest! {
             match step {
                 0 => evicting.restart(),
                 1 | 2 | 4 => evicting.evict(0),
+                5 | 6 => evicting.drain_one_group_ahead(),
                 _ => evicting.evict(5_000),
             }
         }
