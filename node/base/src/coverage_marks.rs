@@ -36,6 +36,7 @@ pub const STATES: &[&str] = &[
     "group-evicted",
     "group-loaded",
     "table-value-refused",
+    "table-filled",
     "row-file-written",
     "row-files-merged",
 ];

@@ -140,7 +140,7 @@ section! {
 }
 
 section! {
-    /// Segments and tables, which store the committed data by partition.
+    /// The storage of committed data: the segments of partitions, and the offsets table.
     StoreSection = "store" {
         /// Size at which a partition's committed batches are written to its segment. The batches
         /// are already safe in the journal. A larger value means fewer writes.

@@ -77,6 +77,9 @@ pub(crate) struct ReplicaState {
     pub(crate) checkpoint_due: Notify,
     /// A checkpoint is due once so many groups are loaded, because only it lets them be evicted.
     pub(super) checkpoint_at_groups: AtomicUsize,
+    /// The number of groups that were loaded after that eviction, and after the latest entry.
+    pub(super) kept_groups: AtomicUsize,
+    pub(super) loaded_groups: AtomicUsize,
     /// Serializes checkpoint writes and snapshot installs. Holds the rows of failed cuts, which the
     /// next cut must include.
     pub(crate) writing: Mutex<BTreeMap<Vec<u8>, Row>>,
@@ -121,7 +124,7 @@ impl ReplicaState {
         shutdown: ApplyShutdown,
     ) -> Result<Self, Unreadable> {
         let live = load(parts.shard, &parts.store).await?;
-        let checkpoint_at_groups = live.state.loaded_group_count() + CHECKPOINT_GROUPS;
+        let groups = live.state.loaded_group_count();
         let key = ReplicaKey { shard: parts.shard, incarnation: parts.replica.incarnation };
         parts.store.follow_log(parts.journal.shard(key));
         parts.features.follow(&live.state);
@@ -143,7 +146,9 @@ impl ReplicaState {
             checkpoint_at: AtomicU64::new(u64::MAX),
             passed_checkpoint_at: Notify::new(),
             checkpoint_due: Notify::new(),
-            checkpoint_at_groups: AtomicUsize::new(checkpoint_at_groups),
+            checkpoint_at_groups: AtomicUsize::new(groups + CHECKPOINT_GROUPS),
+            kept_groups: AtomicUsize::new(groups),
+            loaded_groups: AtomicUsize::new(groups),
             writing: Mutex::default(),
             unannounced: AtomicBool::new(false),
             shutdown,
@@ -173,6 +178,7 @@ impl ReplicaState {
         let mut bytes = 0;
         let (reply, effects) = {
             let mut live = self.change();
+            self.pack_groups_if_allowed(&mut live.state);
             groups.into_iter().for_each(|group| live.state.load_group(group));
             let applied = match &entry.payload {
                 EntryPayload::Blank => live.state.observe(at),
@@ -223,7 +229,16 @@ impl ReplicaState {
         }
     }
 
+    /// This does not wait for a checkpoint, because tracking the changes of unpacked rows takes
+    /// memory for every commit.
+    pub(super) fn pack_groups_if_allowed(&self, state: &mut ShardState) {
+        if !state.packs_groups() && self.store.may_pack_groups() {
+            state.pack_groups();
+        }
+    }
+
     fn count_groups(&self, state: &ShardState) {
+        self.loaded_groups.store(state.loaded_group_count(), Ordering::Relaxed);
         let is_due =
             state.loaded_group_count() >= self.checkpoint_at_groups.load(Ordering::Relaxed);
         if is_due && self.store.may_pack_groups() {

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use openraft::RaftSnapshotBuilder;
+use tokio::time::{Duration, sleep};
 use tokio_util::sync::DropGuard;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
@@ -19,6 +20,13 @@ use waymark_node_storage::shard_store::{Checkpoint, Cut, StoreError};
 use super::membership::{decode_stored_membership, encode_stored_membership};
 use super::replica_state::{ReplicaState, Unreadable};
 use super::types::{C, Manifest, Snapshot, to_raft_log_id};
+
+/// Checkpoints with more bytes of changed groups take turns.
+const LARGE_CHECKPOINT_BYTES: u64 = 2 << 20;
+/// Encoding groups pauses for so long for every so many bytes, which leaves most of the time to
+/// requests.
+const DRAIN_PAUSE: Duration = Duration::from_millis(2);
+const DRAINED_PER_PAUSE: usize = 32 << 10;
 
 /// Position and membership of a snapshot.
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<C>;
@@ -56,6 +64,9 @@ impl ReplicaState {
     /// Writes a checkpoint of the applied state (S6). On failure the previous checkpoint stays
     /// valid, and the next cut includes this one's rows.
     pub(crate) async fn checkpoint(&self) -> Result<Checkpoint, CheckpointError> {
+        let is_large = self.read().state.changed_group_bytes() > LARGE_CHECKPOINT_BYTES;
+        let _turn =
+            if is_large { Some(self.store.turn_for_large_checkpoint().await) } else { None };
         let mut unwritten = self.writing.lock().await;
         let newest = self.store.checkpoint();
         if let Some(newest) = newest
@@ -65,6 +76,7 @@ impl ReplicaState {
         {
             return Ok(newest);
         }
+        self.drain_ahead(&mut unwritten).await;
         let (cut, summaries) = self.cut(&mut unwritten)?;
         self.journal.barrier().await?;
         let written = match summaries {
@@ -92,6 +104,26 @@ impl ReplicaState {
             || (self.store.may_pack_groups() && is_unpacked(&self.read().state))
     }
 
+    /// Encodes the changed groups a few at a time, so that the cut has to encode only those that
+    /// change meanwhile.
+    async fn drain_ahead(&self, unwritten: &mut BTreeMap<Vec<u8>, Row>) {
+        let names = {
+            let state = &mut self.change().state;
+            self.pack_groups_if_allowed(state);
+            state.changed_groups()
+        };
+        let mut bytes = 0;
+        for name in names {
+            if let Ok(pauses @ 1..) = u32::try_from(bytes / DRAINED_PER_PAUSE) {
+                bytes = 0;
+                sleep(DRAIN_PAUSE * pauses).await;
+            }
+            let rows = self.change().state.drain_group(&name);
+            bytes += rows.iter().flat_map(|row| &row.value).map(Vec::len).sum::<usize>();
+            unwritten.extend(rows.into_iter().map(|row| (row.key.clone(), row)));
+        }
+    }
+
     /// Takes a consistent cut of the state. Must be quick, because it blocks apply. If a row file
     /// is damaged, it also returns the rows of all summaries.
     fn cut(
@@ -105,10 +137,15 @@ impl ReplicaState {
             applied = self.journal.shard(self.key()).last().unwrap_or(applied);
         }
         let membership = encode_stored_membership(&live.membership);
-        if !live.state.packs_groups() && (is_repair || self.store.may_pack_groups()) {
+        if !live.state.packs_groups() && is_repair {
             live.state.pack_groups();
         }
-        let rows = live.state.drain_rows();
+        let mut rows = live.state.drain_rows();
+        if is_repair {
+            // The tables lack the large groups, so take from memory all that are there.
+            live.state.pack_groups();
+            rows.extend(live.state.drain_rows());
+        }
         let all = live.state.group_summaries(None).map(|(name, summary)| summary.row(name));
         let summaries = Some(all).filter(|_| is_repair).map(Iterator::collect);
         drop(live);

@@ -1,6 +1,6 @@
 //! Checkpoints a replica and purges its log below the checkpoint (S6). Triggered by applied bytes
 //! or entries, by time, by a sync that it can share, or when the journal has grown and this replica
-//! pins its oldest file. Never touches files itself.
+//! pins its oldest file. In between, it has the offsets table filled. Never touches files itself.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -20,6 +20,8 @@ use crate::raft::snapshot::CheckpointError;
 /// purge is covered by the next one.
 const ANNOUNCE_PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The pause between two steps of filling the offsets table, which is never urgent.
+const FILL_PAUSE: Duration = Duration::from_secs(1);
 /// `catchup_log_bytes` keeps one entry for so many bytes. Its default would otherwise keep a
 /// million offset commits for each shard, in 100 MB of memory.
 const BYTES_PER_KEPT_ENTRY: u64 = 4 << 10;
@@ -132,6 +134,10 @@ impl Checkpointer {
                 () = sleep_until(due) => false,
                 () = self.until_worth_sharing(due) => false,
                 () = urged.notified() => true,
+                () = sleep(FILL_PAUSE), if self.shard.store().has_unfilled_table() => {
+                    applied.fill_table().await;
+                    continue;
+                }
                 () = self.shard.store().until_sync_fails() => {
                     return CheckpointerStopped::Unsynced(self.shard.id());
                 }

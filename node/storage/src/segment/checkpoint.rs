@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use waymark_macros::boxed;
 use waymark_node_base::mutants;
 use waymark_node_state::Row;
-use waymark_node_state::rows::{PartitionExtent, SUMMARY_PREFIX, is_packed};
+use waymark_node_state::rows::{PartitionExtent, is_packed};
 use waymark_proto::ids::{ReplicaKey, TopicPartition};
 
 use super::damage::ASIDE;
@@ -240,9 +240,7 @@ impl ReplicaStore {
         let (index, compute) = (cut.applied.index, self.context.tables.compute());
         let lost = usize::from(mutants::planted!("table-row-lost") && cut.rows.len() > 1);
         let changes = cut.rows.split_off(lost);
-        let is_content = |row: &&Row| is_packed(&row.key) && !row.key.starts_with(SUMMARY_PREFIX);
-        let contents = changes.iter().filter(is_content).cloned().collect();
-        self.context.write_table(self.key, contents).await;
+        self.context.update_table(self.key, &changes).await;
         let previous = self.checkpoint();
         let (packed, mut rows): (ManifestRows, ManifestRows) = {
             let changed = move || manifest::with_changes(rows_of(previous), changes).into_iter();

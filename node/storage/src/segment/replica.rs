@@ -52,6 +52,8 @@ pub(super) struct ReplicaFiles {
     pub(super) checkpoint: Option<Checkpoint>,
     /// The packed rows of that checkpoint.
     pub(super) groups: Arc<GroupRows>,
+    /// The first of their keys that has yet to be copied to the tables, if any.
+    pub(super) unfilled_from: Option<Vec<u8>>,
     /// The row files that were begun since that checkpoint.
     pub(super) unlisted_row_files: BTreeSet<SegmentKey>,
     /// The row file in which damage was found last.
@@ -165,6 +167,12 @@ impl ReplicaStore {
     #[must_use]
     pub fn may_pack_groups(&self) -> bool {
         self.context.may_pack_groups.load(Ordering::Relaxed)
+    }
+
+    /// Waits until no other replica of the node writes a checkpoint with many changed offsets.
+    /// Together, their copies of those offsets would take the node's memory and its CPU at once.
+    pub async fn turn_for_large_checkpoint(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.context.large_checkpoint.lock().await
     }
 
     /// Returns the memory that the replica's idle groups may take.

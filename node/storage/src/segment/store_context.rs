@@ -23,6 +23,9 @@ const LINKED_PART: usize = 8;
 /// The most concurrent reads of journal files to which segments refer. Each may open a file that
 /// does not count towards `open_files`.
 const LINKED_READS: usize = 64;
+/// The most evicted groups that requests read at once. Each read takes a thread, and every thread
+/// keeps memory of its own.
+const GROUP_READS: usize = 8;
 /// Bytes of segments that a node verifies at startup, newest first. Takes about a second.
 const CHECK_AT_START: u64 = 512 << 20;
 /// A segment's short runs are written back ahead of the checkpoint once they have this many bytes.
@@ -65,6 +68,8 @@ pub(crate) struct StoreContext {
     pub(super) sync_all_planned: Notify,
     /// The queue of such checkpoints that still have to write their segments and rows.
     pub(super) preparing: tokio::sync::Mutex<()>,
+    /// The queue of checkpoints that have many changed offsets.
+    pub(super) large_checkpoint: tokio::sync::Mutex<()>,
     /// Number of whole-disk syncs that have begun.
     syncs_of_all: AtomicU64,
     /// Bytes of all replicas that have stopped being pending.
@@ -73,6 +78,8 @@ pub(crate) struct StoreContext {
     pub(super) linked: LinkedFiles,
     /// Has a permit for each of [`LINKED_READS`].
     pub(super) linked_reads: Semaphore,
+    /// Has a permit for each of [`GROUP_READS`].
+    pub(super) group_reads: Semaphore,
     /// Whether references to journal files are active in the cluster and recorded on this disk.
     pub(crate) may_refer: AtomicBool,
     /// The same for packed rows.
@@ -98,6 +105,7 @@ impl StoreContext {
             settings,
             linked,
             linked_reads: Semaphore::new(LINKED_READS),
+            group_reads: Semaphore::new(GROUP_READS),
             may_refer: AtomicBool::new(false),
             may_pack_groups: AtomicBool::new(false),
             probe_failure: Mutex::new(None),
@@ -116,6 +124,7 @@ impl StoreContext {
             short_runs,
             sync_all_planned: Notify::new(),
             preparing: tokio::sync::Mutex::new(()),
+            large_checkpoint: tokio::sync::Mutex::new(()),
             syncs_of_all: AtomicU64::new(0),
             released: AtomicU64::new(0),
             stats: StoreStats::default(),

@@ -1,5 +1,5 @@
-//! The contract of the offsets table: the packed rows of every group, by replica and key. A group
-//! that is not in memory is loaded from here. The table is never an authority (S5), and never makes
+//! The contract of the offsets table: the packed rows of groups, by replica and key. A group
+//! that is not in memory is usually loaded from here. The table is never an authority (S5), and never makes
 //! anything durable: the checkpoint does.
 
 mod memory;
@@ -27,6 +27,11 @@ pub trait TableEngine: Send + Sync + Debug + 'static {
     /// Returns where the engine is called. One that may block needs a thread.
     fn compute(&self) -> Compute {
         Compute::Inline
+    }
+    /// Returns the size in bytes of the largest group that the engine should hold. Larger groups
+    /// are only in the row files.
+    fn largest_group(&self) -> u64 {
+        u64::MAX
     }
     /// Returns a number that changes when `renew` recreates the tables. The engine may also change
     /// it in `clear`, which runs before any rows are loaded.

@@ -16,6 +16,10 @@ use super::{Rows, TableEngine, TableError};
 /// Bytes of sled's own cache.
 const CACHE: u64 = 16 << 20;
 
+/// sled rewrites a value together with its neighbours, which is expensive for large ones. A group
+/// of this size fills several blocks of a row file, so reading it from there wastes little.
+const LARGEST_GROUP: u64 = 64 << 10;
+
 /// The files that sled keeps in its folder, apart from snapshots, whose names begin with
 /// `SNAPSHOT`.
 const FILES: [&str; 3] = ["conf", "db", "blobs"];
@@ -100,6 +104,10 @@ impl SledTables {
 impl TableEngine for SledTables {
     fn compute(&self) -> Compute {
         Compute::Threads
+    }
+
+    fn largest_group(&self) -> u64 {
+        LARGEST_GROUP
     }
 
     fn generation(&self) -> u64 {

@@ -39,6 +39,10 @@ impl Brittle {
 }
 
 impl TableEngine for Brittle {
+    fn largest_group(&self) -> u64 {
+        4 << 10
+    }
+
     fn generation(&self) -> u64 {
         self.generation.load(Ordering::SeqCst)
     }
@@ -82,6 +86,12 @@ impl OpenReplica {
         let options = StoreSection { row_file_bytes: Size::kib(2), ..options() };
         let store = Store::open(Arc::new(disk.attach()), Arc::clone(&tables) as _, options).await?;
         Ok(Self { shard: store.open_shard(KEY, None).await?, tables, _store: store })
+    }
+
+    async fn fill_table(&self) {
+        while self.shard.has_unfilled_table() {
+            self.shard.fill_table().await.unwrap();
+        }
     }
 
     /// Returns the checkpoint's state, after reading every group from the row files.
@@ -222,15 +232,56 @@ fn a_group_is_read_from_the_row_files_when_the_tables_fail() {
         let replica = OpenReplica::open(&disk).await.unwrap();
         groups.fill(&replica, 0..100).await;
         let group = groups.expected().not_loaded("group-42").unwrap();
-        assert!(replica.shard.group_in_tables(&group).await.is_some());
+        assert!(replica.shard.try_read_group(&group).await.is_some());
         replica.tables.is_broken.store(true, Ordering::SeqCst);
         groups.fill(&replica, 0..1).await;
-        assert!(replica.shard.group_in_tables(&group).await.is_none());
+        assert!(replica.shard.try_read_group(&group).await.is_none());
         assert_eq!(replica.state().await.unwrap(), groups.expected());
-        assert!(
-            replica.shard.group_in_tables(&group).await.is_some(),
-            "the read has refilled them"
-        );
+        assert!(replica.shard.try_read_group(&group).await.is_some(), "the read has refilled them");
+    });
+}
+
+#[test]
+fn groups_are_read_and_changed_while_a_start_fills_the_tables() {
+    simulated(async {
+        let (disk, mut groups) = (SimDisk::new(1), LoadedGroups::new());
+        groups.fill(&OpenReplica::open(&disk).await.unwrap(), 0..4_000).await;
+        let replica = OpenReplica::open(&disk.fork()).await.unwrap();
+        assert_eq!(replica.tables.scan(KEY, &[]).unwrap(), []);
+        replica.shard.fill_table().await.unwrap();
+        groups.delete(3_999);
+        groups.commit(1, 12);
+        groups.fill(&replica, 3_900..3_950).await;
+        let expected = groups.expected();
+        let all: Vec<_> =
+            (0..3_999).map(|at| expected.not_loaded(&format!("group-{at}"))).collect();
+        for is_filled in [false, true] {
+            assert_eq!(replica.shard.has_unfilled_table(), !is_filled);
+            for group in all.iter().flatten().step_by(7) {
+                assert!(replica.shard.try_read_group(group).await.is_some(), "{}", group.name);
+            }
+            replica.fill_table().await;
+        }
+        assert_eq!(replica.tables.scan(KEY, &[]).unwrap().len(), 2 * 3_999);
+    });
+}
+
+#[test]
+fn a_large_group_is_read_from_the_row_files_and_stays_out_of_the_tables() {
+    simulated(async {
+        let (disk, mut groups) = (SimDisk::new(1), LoadedGroups::new());
+        let replica = OpenReplica::open(&disk).await.unwrap();
+        groups.fill(&replica, 0..3).await;
+        groups.commit(1, 2_000);
+        groups.fill(&replica, 2..3).await;
+        let restarted = OpenReplica::open(&disk.fork()).await.unwrap();
+        restarted.fill_table().await;
+        let large = groups.expected().not_loaded("group-1").unwrap();
+        // The head has not changed since the group was small, so only a start drops it.
+        for (replica, left) in [(replica, 1), (restarted, 0)] {
+            assert!(replica.shard.try_read_group(&large).await.is_some());
+            assert_eq!(replica.tables.scan(KEY, &[]).unwrap().len(), 2 * 2 + left);
+        }
     });
 }
 
@@ -270,6 +321,7 @@ fn a_follower_pulls_only_the_row_files_that_it_lacks() {
             assert_eq!(follower.shard.missing(&manifest).await.unwrap().len(), 1);
             pull_all(&follower.shard, &leader.shard, &manifest).await.unwrap();
             follower.shard.install(manifest).await.unwrap();
+            follower.fill_table().await;
             assert_eq!(row_files(&disks[1]), row_files(&disks[0]));
             assert_eq!(
                 follower.tables.scan(KEY, &[]).unwrap(),

@@ -10,6 +10,8 @@ use waymark_proto::ids::ReplicaKey;
 
 /// Of so many writes of a row, one is lost, and one has a flipped bit.
 const WRITES_PER_FAULT: u32 = 8;
+/// Simulated groups are small. With this limit, those with a long history count as large.
+const LARGEST_GROUP: u64 = 2 << 10;
 
 #[derive(Debug)]
 pub(super) struct RottingTables {
@@ -37,6 +39,10 @@ impl RottingTables {
 }
 
 impl TableEngine for RottingTables {
+    fn largest_group(&self) -> u64 {
+        LARGEST_GROUP
+    }
+
     fn generation(&self) -> u64 {
         self.rows.generation()
     }

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tokio::time::{Duration, sleep};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_state::rows::{PackedKey, read_summary};
 use waymark_node_state::{NotLoaded, Row};
@@ -25,6 +26,8 @@ use crate::shard_store::StoreError;
 
 /// Bytes per write.
 const WRITE_BYTES: u64 = 128 << 10;
+/// The pause after each write. It leaves most of the CPU and the disk to requests.
+const WRITE_PAUSE: Duration = Duration::from_millis(2);
 
 /// A row file that is being written.
 struct RowFileWriter<'a> {
@@ -84,6 +87,7 @@ impl<'a> RowFileWriter<'a> {
         }
         if self.extent.bytes - self.written >= WRITE_BYTES {
             self.write().await?;
+            sleep(WRITE_PAUSE).await;
         }
         // One large sync at the end would hold up the syncs of the journal.
         if self.written - self.synced >= self.store.context.settings.segment_sync_bytes.0 {
@@ -215,7 +219,7 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// Writes all groups. It takes them from the tables, and needs no intact row file for those.
+    /// Writes all groups. It needs no intact row file for those in the tables or in `rows.newest`.
     async fn copy_groups(
         &self,
         rows: &GroupRows,

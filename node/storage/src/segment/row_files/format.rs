@@ -45,12 +45,13 @@ impl RowFile {
         self.extent.key(ROW_FILES)
     }
 
-    /// Returns the bytes that may hold rows whose keys begin with `prefix`, and their first offset.
-    pub(super) fn range_of(&self, prefix: &[u8]) -> (Range<u64>, i64) {
+    /// Returns the bytes that may hold rows whose keys begin with `prefix` and are not before
+    /// `from`, and their first offset.
+    pub(super) fn range_of(&self, prefix: &[u8], from: &[u8]) -> (Range<u64>, i64) {
         if self.blocks.is_empty() {
             return (0..self.extent.bytes, self.extent.base);
         }
-        let first = self.blocks.partition_point(|block| *block.first_key <= *prefix);
+        let first = self.blocks.partition_point(|block| *block.first_key <= *from);
         let first = first.saturating_sub(1);
         let end = self.blocks.partition_point(|block| {
             *block.first_key <= *prefix || block.first_key.starts_with(prefix)

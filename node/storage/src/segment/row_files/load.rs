@@ -7,9 +7,10 @@ use std::sync::Arc;
 use waymark_macros::boxed;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_state::rows::{
-    PackedKey, RowChecksum, SUMMARY_PREFIX, UnpackedGroup, content_prefix, is_packed, read_summary,
+    CONTENT_PREFIX, PackedKey, RowChecksum, SUMMARY_PREFIX, UnpackedGroup, content_prefix,
+    is_packed, read_summary,
 };
-use waymark_node_state::{NotLoaded, Row, RowError, ShardState};
+use waymark_node_state::{NotLoaded, RowError, ShardState};
 use waymark_proto::stored::StoredRow;
 
 use super::{GroupRows, MergedRows, RowFile};
@@ -18,8 +19,8 @@ use crate::segment::replica::ReplicaStore;
 use crate::shard_store::StoreError;
 use crate::tables::Rows;
 
-/// Bytes of rows that go to the tables in one call.
-const FILL_BYTES: usize = 256 << 10;
+/// A group of up to so many bytes is decoded sooner than another thread can be woken.
+const UNPACKED_INLINE: u64 = 16 << 10;
 
 impl Manifest {
     /// Returns the packed rows, whose files have no indexes yet.
@@ -46,12 +47,14 @@ impl ReplicaStore {
         StoreError::Damaged { path: self.checkpoint_path(), offset: 0, what: why.to_string() }
     }
 
-    /// Verifies every packed row of a checkpoint, indexes its row files, and refills the tables.
+    /// Verifies every packed row of a checkpoint, and indexes its row files. The tables are emptied,
+    /// and [`Self::fill_table`] fills them again.
     pub(crate) async fn open_groups(&self, rows: GroupRows) -> Result<GroupRows, StoreError> {
+        let has_groups = !rows.files.is_empty() || !rows.newest.is_empty();
+        self.known().unfilled_from = has_groups.then(|| CONTENT_PREFIX.to_vec());
         self.context.clear_table(self.key).await;
         let mut merged = self.merged(&rows.files, &rows.newest, &[]).await?;
         let (mut expected, mut found) = (RowChecksum::default(), RowChecksum::default());
-        let (mut waiting, mut waiting_bytes, mut is_filling) = (Vec::new(), 0, true);
         while let Some(StoredRow { key, value }) = merged.next().await? {
             if key.starts_with(SUMMARY_PREFIX) {
                 expected +=
@@ -59,15 +62,7 @@ impl ReplicaStore {
                 continue;
             }
             found += RowChecksum::of(&key, &value);
-            waiting_bytes += key.len() + value.len();
-            waiting.push(Row { key: key.to_vec(), value: Some(value.to_vec()) });
-            if waiting_bytes >= FILL_BYTES {
-                let full = std::mem::take(&mut waiting);
-                is_filling = is_filling && self.context.write_table(self.key, full).await;
-                waiting_bytes = 0;
-            }
         }
-        self.context.write_table(self.key, waiting).await;
         if found != expected {
             return Err(self.unreadable_groups("the rows of its groups do not fit their summaries"));
         }
@@ -101,11 +96,21 @@ impl ReplicaStore {
         Arc::clone(&self.known().groups)
     }
 
-    /// Returns an evicted group from the tables, or `None` if they do not have it intact.
+    /// Returns an evicted group from the tables, or from the checkpoint if the tables are not meant
+    /// to have it. Returns `None` if it is not intact there, or if its rows are being replaced.
     #[boxed]
-    pub async fn group_in_tables(&self, group: &NotLoaded) -> Option<UnpackedGroup> {
-        let rows = self.context.read_table(self.key, group).await?;
+    pub async fn try_read_group(&self, group: &NotLoaded) -> Option<UnpackedGroup> {
+        let rows = match self.is_in_table(group) {
+            true => self.context.read_table(self.key, group).await?,
+            false => self.read_content(&self.group_rows(), group).await.ok()?,
+        };
         self.unpack(group, rows).await.ok()
+    }
+
+    /// Like [`Self::try_read_group`], but waits while many other requests read groups.
+    pub async fn try_read_group_in_turn(&self, group: &NotLoaded) -> Option<UnpackedGroup> {
+        let _turn = self.context.group_reads.acquire().await;
+        self.try_read_group(group).await
     }
 
     /// Returns an evicted group from the checkpoint, and puts it back into the tables. No
@@ -118,42 +123,58 @@ impl ReplicaStore {
         &self,
         group: &NotLoaded,
     ) -> Result<UnpackedGroup, StoreError> {
-        let rows = self.read_content(&self.group_rows(), group).await?;
-        self.context.stats.table_misses.one();
-        self.context.refill_table(self.key, &group.name, rows.clone()).await;
+        let read = self.read_content(&self.group_rows(), group).await;
+        let rows = read.inspect_err(|error| self.note_row_error(error))?;
+        if self.is_in_table(group) {
+            self.context.stats.table_misses.one();
+            self.context.refill_table(self.key, &group.name, rows.clone()).await;
+        }
         self.unpack(group, rows).await.map_err(|why| self.unreadable_groups(why))
     }
 
     async fn unpack(&self, group: &NotLoaded, rows: Rows) -> Result<UnpackedGroup, RowError> {
-        let group = group.clone();
         mark!("group-loaded");
         self.context.stats.loaded_groups.one();
+        if group.summary.checksum.bytes() <= UNPACKED_INLINE {
+            return group.unpack(&rows);
+        }
+        let group = group.clone();
         self.context.tables.compute().run(move || group.unpack(&rows)).await
     }
 
-    /// Returns a group's head and pages from the tables, or else from `rows`.
+    /// Returns a group's head and pages, if possible without reading a row file, which may be
+    /// damaged.
     pub(super) async fn content_of(
         &self,
         rows: &GroupRows,
         group: &NotLoaded,
     ) -> Result<Rows, StoreError> {
-        match self.context.read_table(self.key, group).await {
-            Some(content) => Ok(content),
-            None => self.read_content(rows, group).await,
+        if let Ok(content) = self.read_content_in(&[], &rows.newest, group).await {
+            return Ok(content);
         }
+        if self.is_in_table(group)
+            && let Some(content) = self.context.read_table(self.key, group).await
+        {
+            return Ok(content);
+        }
+        self.read_content(rows, group).await.inspect_err(|error| self.note_row_error(error))
     }
 
     async fn read_content(&self, rows: &GroupRows, group: &NotLoaded) -> Result<Rows, StoreError> {
-        let read = async {
-            let prefix = content_prefix(&group.name);
-            let (mut merged, mut content) =
-                (self.merged(&rows.files, &rows.newest, &prefix).await?, Rows::new());
-            while let Some(row) = merged.next().await? {
-                content.push((row.key.to_vec(), row.value.to_vec()));
-            }
-            Ok(content)
-        };
-        let content = read.await.inspect_err(|error| self.note_row_error(error))?;
+        self.read_content_in(&rows.files, &rows.newest, group).await
+    }
+
+    async fn read_content_in(
+        &self,
+        files: &[RowFile],
+        newest: &[StoredRow],
+        group: &NotLoaded,
+    ) -> Result<Rows, StoreError> {
+        let prefix = content_prefix(&group.name);
+        let (mut merged, mut content) = (self.merged(files, newest, &prefix).await?, Rows::new());
+        while let Some(row) = merged.next().await? {
+            content.push((row.key.to_vec(), row.value.to_vec()));
+        }
         match group.has_rows(&content) {
             true => Ok(content),
             false => Err(self.unreadable_groups("the rows of a group do not fit its summary")),

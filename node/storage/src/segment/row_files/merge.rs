@@ -57,6 +57,7 @@ pub(crate) struct MergedRows {
     files: Vec<FileRows>,
     newest: VecDeque<StoredRow>,
     prefix: Vec<u8>,
+    from: Vec<u8>,
 }
 
 impl MergedRows {
@@ -68,11 +69,23 @@ impl MergedRows {
         newest: &[StoredRow],
         prefix: &[u8],
     ) -> Result<Self, StoreError> {
-        let later = &newest[newest.partition_point(|row| *row.key < *prefix)..];
+        Self::open_from(disk, path_of, files, newest, (prefix, prefix)).await
+    }
+
+    /// Like [`Self::open`], but leaves out the keys before `from`, which begins with `prefix`.
+    pub(super) async fn open_from(
+        disk: &dyn Disk,
+        path_of: &(dyn Fn(SegmentKey) -> String + Sync),
+        files: &[RowFile],
+        newest: &[StoredRow],
+        (prefix, from): (&[u8], &[u8]),
+    ) -> Result<Self, StoreError> {
+        let later = &newest[newest.partition_point(|row| *row.key < *from)..];
         let newest = later.iter().take_while(|row| row.key.starts_with(prefix)).cloned().collect();
-        let mut merged = Self { files: Vec::new(), newest, prefix: prefix.to_vec() };
+        let mut merged =
+            Self { files: Vec::new(), newest, prefix: prefix.to_vec(), from: from.to_vec() };
         for file in files {
-            let (path, (bytes, first)) = (path_of(file.key()), file.range_of(prefix));
+            let (path, (bytes, first)) = (path_of(file.key()), file.range_of(prefix, from));
             let handle = match disk.open(&path, OpenMode::Read).await {
                 Err(error) if error.kind() == ErrorKind::NotFound => {
                     let what = "the file is missing".to_owned();
@@ -108,7 +121,7 @@ impl MergedRows {
             for queue in queues.filter(|queue| queue.front().is_some_and(|it| it.key == row.key)) {
                 queue.pop_front();
             }
-            if row.key.starts_with(&self.prefix) {
+            if row.key.starts_with(&self.prefix) && *row.key >= *self.from {
                 return Ok(Some(row));
             }
         }

@@ -12,10 +12,12 @@
 //! |---|---|
 //! | `format` | the frames of a row file, and its index |
 //! | `merge` | reading several row files as one sorted sequence |
-//! | `table` | the copy of all groups in the tables, from which they are usually loaded |
+//! | `table` | the copy of the groups in the tables, from which they are usually loaded |
+//! | `fill` | making that copy after a start |
 //! | `load` | reading the groups at a start, and one group on demand |
 //! | `flush` | writing a new row file, which merges the newest ones or repairs all |
 
+mod fill;
 mod flush;
 mod format;
 mod load;

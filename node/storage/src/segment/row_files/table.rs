@@ -1,13 +1,14 @@
-//! Keeps the heads and pages of all groups in the tables, where one lookup finds a group. Nothing
+//! Keeps the heads and pages of groups in the tables, where one lookup finds a group. Nothing
 //! that is read there is trusted unless it has the checksum in the group's summary. So an error of
 //! the engine costs only time: the row files have every row too.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
-use waymark_node_state::rows::content_prefix;
+use waymark_node_state::rows::{PackedKey, RowChecksum, content_prefix, read_summary};
 use waymark_node_state::{NotLoaded, Row};
 use waymark_proto::ids::ReplicaKey;
 
@@ -42,8 +43,35 @@ impl StoreContext {
         self.with_tables(move |tables| tables.clear_shard(replica)).await;
     }
 
+    /// Returns whether the tables hold a group with this checksum, which includes its size.
+    pub(super) fn fits_table(&self, group: RowChecksum) -> bool {
+        group.bytes() <= self.tables.largest_group()
+    }
+
+    /// Applies the changes of a checkpoint, which include the summary of each changed group.
+    pub(crate) async fn update_table(&self, replica: ReplicaKey, changes: &[Row]) {
+        let (mut large_groups, mut rows) = (BTreeSet::new(), Vec::new());
+        for row in changes {
+            match PackedKey::read(&row.key) {
+                Ok(PackedKey::Summary(name)) => {
+                    let summary = row.value.as_ref().and_then(|value| read_summary(value).ok());
+                    if summary.is_some_and(|summary| !self.fits_table(summary.checksum)) {
+                        large_groups.insert(name);
+                    }
+                }
+                // The tables may have the row from the time when the group was smaller.
+                Ok(key) if large_groups.contains(key.group()) => {
+                    rows.push(Row { key: row.key.clone(), value: None });
+                }
+                Ok(_) => rows.push(row.clone()),
+                Err(_) => {}
+            }
+        }
+        self.write_table(replica, rows).await;
+    }
+
     /// Returns whether the engine has taken the rows.
-    pub(crate) async fn write_table(&self, replica: ReplicaKey, rows: Vec<Row>) -> bool {
+    pub(super) async fn write_table(&self, replica: ReplicaKey, rows: Vec<Row>) -> bool {
         rows.is_empty() || self.with_tables(move |it| it.write(replica, &rows)).await.is_some()
     }
 
