@@ -89,24 +89,29 @@ impl GroupCoordinator for Broker {
     }
 
     async fn led(&self, query: GroupQuery<'_>) -> Vec<GroupSummary> {
-        let mut all = Vec::new();
-        for shard in self.core.listed_shards().collect::<Vec<_>>() {
-            let (coordinator, before) = (self.core.coordinator_of(&shard), all.len());
-            let (mut cursor, mut slice) = (SummaryCursor::new(&shard, query.after), Vec::new());
-            while all.len() - before < query.limit {
-                let list = |state: &ShardState, name: &str, stored: &StoredSummary| {
-                    slice.push(GroupSummary {
-                        coordinator,
-                        ..self.core.summary(state, name, stored)
-                    });
-                    ControlFlow::Continue(())
-                };
-                if !cursor.next_slice(list).await {
-                    break;
-                }
-                // The test may read the catalog, so it must not run under the shard's lock.
-                all.extend(slice.drain(..).filter(query.is_wanted));
+        let shards: Vec<Shard> = self.core.listed_shards().collect();
+        let begin =
+            |shard| (SummaryCursor::new(shard, query.after), self.core.coordinator_of(shard));
+        let mut cursors: Vec<_> = shards.iter().map(begin).collect();
+        let (mut all, mut slice): (Vec<GroupSummary>, _) = (Vec::new(), Vec::new());
+        // The shard that is furthest behind goes next, so that none is read far beyond the page.
+        while let Some((cursor, coordinator)) = cursors
+            .iter_mut()
+            .filter(|(cursor, _)| !cursor.has_ended())
+            .min_by(|(one, _), (other, _)| one.position().cmp(&other.position()))
+        {
+            let is_certain = |found: &&GroupSummary| Some(&*found.group) <= cursor.position();
+            if all.len() >= query.limit && all.iter().filter(is_certain).count() >= query.limit {
+                break;
             }
+            let list = |state: &ShardState, name: &str, stored: &StoredSummary| {
+                let summary = self.core.summary(state, name, stored);
+                slice.push(GroupSummary { coordinator: *coordinator, ..summary });
+                ControlFlow::Continue(())
+            };
+            cursor.next_slice(list).await;
+            // The test may read the catalog, so it must not run under the shard's lock.
+            all.extend(slice.drain(..).filter(query.is_wanted));
         }
         all.sort_by(|a, b| a.group.cmp(&b.group));
         all.truncate(query.limit);
