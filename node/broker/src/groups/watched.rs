@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 use waymark_node_consensus::{Note, Shard};
 use waymark_node_state::groups::GroupSummary;
@@ -32,13 +31,28 @@ const IDLE_PER_ROUND: usize = 200;
 const UNWATCHED_PER_ROUND: usize = 1_000;
 /// The pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Added to the pause for each measured group, so that the load stays bounded.
-const INTERVAL_PER_GROUP: Duration = Duration::from_millis(5);
+/// Measuring holds up the node's other tasks, so it pauses after about so many partitions.
+const PARTITIONS_AT_ONCE: usize = 500;
+/// That pause, for each measured partition. It keeps the load bounded.
+const PAUSE_PER_PARTITION: Duration = Duration::from_micros(400);
 const ANSWER_TIME: Duration = Duration::from_secs(2);
-/// Measuring a group takes several times the memory of its result, and holds up other tasks.
-const GROUPS_AT_ONCE: usize = 500;
 
 type TopicSizes = BTreeMap<TopicId, usize>;
+type WatchedGroups = BTreeMap<String, WatchedGroup>;
+
+/// See [`WatchClaim`].
+#[derive(Debug)]
+struct WatchedGroup {
+    used_ms: i64,
+    partitions: usize,
+}
+
+/// A group that this round measures.
+#[derive(Debug)]
+struct DueGroup {
+    name: String,
+    partitions: usize,
+}
 
 /// A group that may be watched. The greater one has the better claim.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,10 +99,11 @@ impl WatchSelection {
         self.coverage.unwatched_partitions += partitions;
     }
 
-    /// Returns when each watched group was last used.
-    fn watched(&mut self) -> BTreeMap<String, i64> {
-        let all = self.weakest_first.drain();
-        all.map(|Reverse(group)| (group.name.0, group.used_ms)).collect()
+    fn watched(&mut self) -> WatchedGroups {
+        let watched = |Reverse(WatchClaim { used_ms, name, partitions })| {
+            (name.0, WatchedGroup { used_ms, partitions })
+        };
+        self.weakest_first.drain().map(watched).collect()
     }
 }
 
@@ -117,22 +132,32 @@ pub(crate) async fn measure(core: &BrokerCore) {
         let sizes: TopicSizes = core.catalog(sizes).unwrap_or_default();
         let mut selection = select(&shards, &sizes).await;
         let watched = selection.watched();
-        let mut names = due_of(core, &watched);
+        let mut due = due_of(core, &watched);
         if selection.coverage.unwatched_groups > 0 {
             for shard in &shards {
-                names.extend(next_unwatched(shard, &watched, &sizes, &mut cursors).await);
+                due.extend(next_unwatched(shard, &watched, &sizes, &mut cursors).await);
             }
         }
-        for (number, part) in names.chunks(GROUPS_AT_ONCE).enumerate() {
-            if number > 0 {
-                yield_now().await;
-            }
-            let lags = core.lags(part, Instant::now() + ANSWER_TIME).await;
-            part.iter().zip(lags).for_each(|(name, lag)| keep(core, name, lag.ok(), &watched));
-        }
+        measure_in_batches(core, due, &watched).await;
         end_round(core, &watched, selection.coverage);
-        let groups = u32::try_from(names.len()).unwrap_or(u32::MAX);
-        sleep(INTERVAL + INTERVAL_PER_GROUP.saturating_mul(groups)).await;
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn measure_in_batches(core: &BrokerCore, due: Vec<DueGroup>, watched: &WatchedGroups) {
+    let mut due = due.into_iter().peekable();
+    while due.peek().is_some() {
+        let (mut names, mut partitions) = (Vec::new(), 0);
+        while let Some(group) = due.next_if(|_| partitions < PARTITIONS_AT_ONCE) {
+            names.push(group.name);
+            partitions += group.partitions;
+        }
+        let lags = core.lags(&names, Instant::now() + ANSWER_TIME).await;
+        names.iter().zip(lags).for_each(|(name, lag)| keep(core, name, lag.ok(), watched));
+        if due.peek().is_some() {
+            let partitions = u32::try_from(partitions).unwrap_or(u32::MAX);
+            sleep(PAUSE_PER_PARTITION.saturating_mul(partitions)).await;
+        }
     }
 }
 
@@ -151,42 +176,44 @@ async fn select(shards: &[Shard], sizes: &TopicSizes) -> WatchSelection {
 
 /// Returns the watched groups that were used recently, and the others that were measured longest
 /// ago.
-fn due_of(core: &BrokerCore, watched: &BTreeMap<String, i64>) -> Vec<String> {
+fn due_of(core: &BrokerCore, watched: &WatchedGroups) -> Vec<DueGroup> {
     let recent_ms = core.env.clock.now_ms().saturating_sub(RECENT_MS);
     let (recent, mut idle): (Vec<_>, Vec<_>) =
-        watched.iter().partition(|(_, used_ms)| **used_ms >= recent_ms);
+        watched.iter().partition(|(_, group)| group.used_ms >= recent_ms);
     let measured = core.coordination.measured.lock();
     idle.sort_by_cached_key(|(name, _)| measured.last.get(*name).map(|lag| lag.measured_ms));
     idle.truncate(IDLE_PER_ROUND);
-    recent.into_iter().chain(idle).map(|(name, _)| name.clone()).collect()
+    let due = recent.into_iter().chain(idle);
+    due.map(|(name, group)| DueGroup { name: name.clone(), partitions: group.partitions }).collect()
 }
 
 /// Returns the next unwatched groups of a shard. After the last one, it begins again.
 async fn next_unwatched(
     shard: &Shard,
-    watched: &BTreeMap<String, i64>,
+    watched: &WatchedGroups,
     sizes: &TopicSizes,
     cursors: &mut BTreeMap<ShardId, String>,
-) -> Vec<String> {
-    let (mut names, mut partitions) = (Vec::new(), 0);
+) -> Vec<DueGroup> {
+    let (mut due, mut total) = (Vec::new(), 0);
     let after = cursors.remove(&shard.id());
     let take = |state: &ShardState, name: &str, summary: &GroupSummary| {
         if !watched.contains_key(name) {
-            names.push(name.to_owned());
-            partitions += partitions_of(state, name, summary, sizes).max(1);
+            let partitions = partitions_of(state, name, summary, sizes).max(1);
+            due.push(DueGroup { name: name.to_owned(), partitions });
+            total += partitions;
         }
-        if partitions < UNWATCHED_PER_ROUND {
+        if total < UNWATCHED_PER_ROUND {
             return ControlFlow::Continue(());
         }
         cursors.insert(shard.id(), name.to_owned());
         ControlFlow::Break(())
     };
     SummaryCursor::new(shard, after.as_deref()).visit(take).await;
-    names
+    due
 }
 
 /// Replaces a group's measurement, and warns of the records that it is about to lose.
-fn keep(core: &BrokerCore, name: &str, lag: Option<GroupLag>, watched: &BTreeMap<String, i64>) {
+fn keep(core: &BrokerCore, name: &str, lag: Option<GroupLag>, watched: &WatchedGroups) {
     let mut measured = core.coordination.measured.lock();
     measured.last.remove(name);
     let was_known = measured.totals.remove(name).is_some();
@@ -206,7 +233,7 @@ fn keep(core: &BrokerCore, name: &str, lag: Option<GroupLag>, watched: &BTreeMap
 }
 
 /// Forgets the groups that are gone or are coordinated elsewhere, and tells health of the others.
-fn end_round(core: &BrokerCore, watched: &BTreeMap<String, i64>, coverage: LagCoverage) {
+fn end_round(core: &BrokerCore, watched: &WatchedGroups, coverage: LagCoverage) {
     let summed: Vec<String> = core.coordination.measured.lock().totals.keys().cloned().collect();
     let is_here = |name: &String| {
         core.coordinating(name).is_ok_and(|shard| shard.read(|state| state.has_group(name)))
