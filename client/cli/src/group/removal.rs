@@ -29,8 +29,7 @@ pub struct DeleteArguments {
     #[arg(long = "match", value_name = "REGEX", conflicts_with = "groups")]
     pattern: Option<Regex>,
     /// Delete the groups that have had neither a member nor a commit for this long, such as 7d.
-    /// With
-    /// --match, a group must pass both tests [default: any idle time]
+    /// With --match, a group must pass both tests [default: any idle time]
     #[arg(long, value_name = "DURATION", conflicts_with = "groups", value_parser = humantime::parse_duration)]
     idle_for: Option<Duration>,
     /// Do not fail for a group that does not exist
