@@ -32,7 +32,7 @@ fn offset(group: i64, partition: i32, round: i64) -> i64 {
     (group + i64::from(partition)) % 50 + 20 * round
 }
 
-async fn commit(admin: &Admin, groups: Range<i64>, round: i64) {
+pub(crate) async fn commit(admin: &Admin, groups: Range<i64>, round: i64) {
     let commit = async |group| {
         let offsets = (0..PARTITIONS).map(|at| (("orders", at), offset(group, at, round)));
         admin.commit_group_offsets(&format!("group-{group}"), offsets).await.unwrap();
@@ -40,7 +40,7 @@ async fn commit(admin: &Admin, groups: Range<i64>, round: i64) {
     stream::iter(groups).for_each_concurrent(AT_ONCE, commit).await;
 }
 
-async fn assert_committed(admin: &Admin, groups: Range<i64>, round: i64) {
+pub(crate) async fn assert_committed(admin: &Admin, groups: Range<i64>, round: i64) {
     let check = async |group| {
         let found = admin.list_group_offsets(&format!("group-{group}")).await.unwrap();
         let found: Vec<i64> = found.iter().map(|commit| commit.position.offset).collect();

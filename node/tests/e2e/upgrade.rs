@@ -17,6 +17,7 @@ use crate::cluster::{
 };
 use crate::compacted_topic::{CompactedTopic, lines_of};
 use crate::delivery_log::Ledger;
+use crate::offsets_table::{assert_committed, commit};
 use crate::resources::only_development_cluster;
 use crate::restarts::free_base_port;
 use crate::running::Running;
@@ -150,6 +151,32 @@ async fn nodes_are_upgraded_one_by_one_and_may_go_back_until_the_upgrade_is_fini
     assert_identical(&client).await;
     finish(&mut cluster, &client).await;
     ledger.judge(&client, RECORDS).await;
+    assert_identical(&client).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a released program: tests/upgrade.sh"]
+async fn thousands_of_groups_keep_their_offsets_and_their_history() {
+    const GROUPS: i64 = 5_000;
+    let cluster = Cluster::start_with(Program::Released, SETTINGS).await;
+    let (mut cluster, client) = cluster.with_topic(4).await;
+    let admin = client.admin();
+    let history = async || admin.group_offset_history("group-77", &[], None).await.unwrap();
+    for (round, program) in (0..).zip([Program::Current, Program::Released, Program::Current]) {
+        commit(&admin, 0..GROUPS, round).await;
+        let before = history().await;
+        replace_each(&mut cluster, program).await;
+        assert_committed(&admin, 0..GROUPS, round).await;
+        assert_eq!(history().await, before);
+        assert_identical(&client).await;
+    }
+    let before = history().await;
+    finish(&mut cluster, &client).await;
+    commit(&admin, 100..GROUPS, 3).await;
+    replace_each(&mut cluster, Program::Current).await;
+    assert_committed(&admin, 0..100, 2).await;
+    assert_committed(&admin, 100..GROUPS, 3).await;
+    assert_eq!(history().await, before);
     assert_identical(&client).await;
 }
 
