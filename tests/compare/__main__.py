@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from . import distance, long_run, rows, tools
+from . import distance, long_run, offsets, rows, tools
 from .chart import chart
 from .clusters import KAFKA_LISTENERS, NODES, WAYMARK_LISTENERS, Cluster, Kafka, Waymark
 from .comparison import Comparison
@@ -114,13 +114,18 @@ def choose_systems(parser: ArgumentParser, options: Namespace) -> dict[str, Path
 
 
 def compare(arguments: list[str]) -> bool:
-    description = "Measures Waymark beside Kafka. `distance`, `long-run` and `report` have their own --help."
+    description = "Measures Waymark beside Kafka. `distance`, `offsets`, `long-run` and `report` have their own --help."
     return run_rows(comparison_parser("", description, rows.NAMES, warm_ups=15), arguments, rows.STAGES)
 
 
 def compare_at_distance(arguments: list[str]) -> bool:
     description = "Measures Waymark beside Kafka with a round trip between the nodes, and with one node in trouble."
     return run_rows(comparison_parser("distance", description, distance.NAMES, warm_ups=2), arguments, distance.STAGES)
+
+
+def compare_offsets(arguments: list[str]) -> bool:
+    description = "Measures Waymark beside Kafka with many committed offsets."
+    return run_rows(comparison_parser("offsets", description, offsets.NAMES, warm_ups=0), arguments, offsets.STAGES)
 
 
 def run_rows(parser: ArgumentParser, arguments: list[str], among: Sequence[Sequence[rows.Row]]) -> bool:
@@ -182,7 +187,7 @@ def report(arguments: list[str]) -> bool:
 
 
 def main(arguments: list[str]) -> int:
-    commands = {"distance": compare_at_distance, "long-run": run_long, "report": report}
+    commands = {"distance": compare_at_distance, "offsets": compare_offsets, "long-run": run_long, "report": report}
     command = commands.get(arguments[0]) if arguments else None
     try:
         return 0 if (command(arguments[1:]) if command else compare(arguments)) else 1

@@ -113,18 +113,29 @@ class Cluster(ABC):
             return []
         return ["env", f"LD_PRELOAD={tools.slow_syncs_library()}", f"SLOW_SYNCS_WHILE={self.slow_syncs_marker(node)}"]
 
-    def start_missing_nodes(self) -> None:
+    def spawn_missing_nodes(self) -> None:
         for node in NODES:
             if node not in self.nodes or self.nodes[node].poll() is not None:
                 with (self.folder / f"{node}.log").open("a") as log:
                     command = [*self.launcher(node), *self.command(node)]
                     self.nodes[node] = spawn(command, log, subprocess.STDOUT, self.open_files)
+
+    def start_missing_nodes(self) -> None:
+        self.spawn_missing_nodes()
         self.await_health()
 
     def stop(self) -> None:
         kill(list(self.nodes.values()))
         self.nodes.clear()
         self.stop_relay()
+
+    def discard(self) -> None:
+        """Stops the nodes and removes their data."""
+        self.stop()
+        self.topics.clear()
+        self.open_files = 0
+        remove(self.folder)
+        settle()
 
     def restart(self) -> None:
         for process in self.nodes.values():
@@ -191,11 +202,7 @@ class Waymark(Cluster):
         self.fresh_mb = self.largest_mb()
 
     def clear(self) -> None:
-        self.stop()
-        self.topics.clear()
-        self.open_files = 0
-        remove(self.folder)
-        settle()
+        self.discard()
 
 
 class Kafka(Cluster):

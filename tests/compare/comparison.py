@@ -52,7 +52,10 @@ class Comparison:
                     # Otherwise a row would pay for the pages that Kafka has left unwritten.
                     settle()
                     self.results.add(system, self.measure(row, cluster, f"round {index + 1}, {system}"))
-                cluster.clear()
+                if any(row.needs_new_cluster for row in rows):
+                    cluster.discard()
+                else:
+                    cluster.clear()
 
     def warm_up(self, system: str, rows: list[Row]) -> None:
         """Repeats each row until two of its rounds in a row agree."""

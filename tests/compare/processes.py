@@ -133,6 +133,20 @@ def resident_mb(process: Process) -> float:
     return pages * resource.getpagesize() / 2**20
 
 
+def counter(process: Process, file: str, name: str) -> int:
+    """Reads a line of the form `NAME: NUMBER` from one of the process's files in /proc."""
+    lines = dict(line.split(":", 1) for line in Path(f"/proc/{process.pid}/{file}").read_text().splitlines())
+    return int(lines[name].split()[0])
+
+
+def peak_mb(process: Process) -> float:
+    return counter(process, "status", "VmHWM") * 1024 / 1e6
+
+
+def written_mb(process: Process) -> float:
+    return counter(process, "io", "write_bytes") / 1e6
+
+
 def processor_seconds(process: Process) -> float:
     user, system = Path(f"/proc/{process.pid}/stat").read_text().rpartition(") ")[2].split()[11:13]
     return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")

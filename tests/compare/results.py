@@ -15,6 +15,18 @@ WARM_UP = "kafka-warm-up"
 # The systems that are not the Waymark under test, in the order of the columns.
 OTHERS = (BEFORE, *KAFKAS, "nats")
 
+# Each row of `compare.sh offsets` has all of these measures.
+OFFSET_TITLES = {
+    "rate": "`{row}`, commits/s in the last round",
+    "slowest": "… slowest commit in that round, ms",
+    "p99": "… p99 of the producer, ms",
+    "commits": "… commits/s beside the producer",
+    "written": "… written to disk meanwhile, MB/s",
+    "memory": "… peak memory of a node, MB",
+    "restart": "… restart, s",
+    "failed": "… failed commits and reads",
+}
+
 TITLES = {
     "perf-test": "`perf-test`, MB/s",
     "perf-test-cpu": "… CPU s/GB",
@@ -58,6 +70,10 @@ TITLES = {
     "slow-syncs-wait": "2 ms: `slow-syncs`, longest wait, ms",
     "stopped-p99": "2 ms: `stopped`, p99 after 15 s, ms",
     "stopped-note": "… rounds in which health has a note",
+} | {
+    f"{row}-{measure}": title.format(row=row)
+    for row in ("empty", "history", "wide", "groups", "million")
+    for measure, title in OFFSET_TITLES.items()
 }
 
 

@@ -29,6 +29,8 @@ class Row:
     round_trip_ms: int = 0
     # What the row needs of tests/libraries/pins.txt, beside the load driver.
     library: str | None = None
+    # Whether the row leaves behind what would burden the next turn. Then Kafka, too, gets a new cluster for each turn.
+    needs_new_cluster: bool = False
 
 
 def saturate(cluster: Cluster, secs: float, **options: object) -> Figures:

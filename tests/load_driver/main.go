@@ -32,9 +32,10 @@ var (
 	rate       = flag.Int("rate", 20000, "rate, fleet, mixed: records per second")
 	clients    = flag.Int("clients", 32, "fleet, txn, mixed: producers, each with connections of its own")
 	readers    = flag.Int("readers", 3, "fleet, mixed: readers that each follow all partitions")
-	groups     = flag.Int("groups", 64, "commit: the groups")
+	groups     = flag.Int("groups", 64, "commit and the loads on offsets: the groups")
+	rounds     = flag.Int("rounds", 1, "the loads on offsets: how often store-offsets commits for each group")
 	retained   = flag.Int("retention-bytes", 128<<20, "mixed: what a partition keeps")
-	interval   = flag.Duration("every", 5*time.Second, "mixed: the time between two lines")
+	interval   = flag.Duration("every", 5*time.Second, "mixed: the time between two lines; commit-all: between two commits of a group")
 	setting    = flag.String("set", "", "configure: the setting, as `KEY=VALUE`")
 	cue        = flag.Duration("cue", 0, "prints the line \"cue\" so long after the warm-up begins, to time a fault; rate then reports its longest wait")
 	listen     = flag.String("listen", "", "relay: the `addresses` that lead to those of -addr, with commas")
@@ -55,6 +56,9 @@ var modes = []struct {
 	{"fill", "writes as max does, until the topic holds -records", fill},
 	{"read", "reads all partitions from their start, for at most -secs", readBack},
 	{"commit", "each group commits one offset at a time", commitOffsets},
+	{"store-offsets", "each group commits an offset in every partition, -rounds times", storeOffsets},
+	{"commit-all", "those groups commit all their offsets again and again, at a set pace", commitAll},
+	{"check-offsets", "reads back what store-offsets has committed", checkOffsets},
 	{"fleet", "many small producers; latency from the moment a record was due to a reader", runFleet},
 	{"txn", "transactions of one record for each of three partitions", commitTransactions},
 	{"gap", "kills a partition's leader after the warm-up; the longest time without an acknowledgement", measureFailover},
@@ -74,7 +78,7 @@ func main() {
 			continue
 		}
 		must("reading the options", flag.CommandLine.Parse(os.Args[2:]))
-		isPositive := *seconds > 0 && *interval > 0 && min(*partitions, *inFlight, *rate, *clients, *readers, *groups) > 0
+		isPositive := *seconds > 0 && *interval > 0 && min(*partitions, *inFlight, *rate, *clients, *readers, *groups, *rounds) > 0
 		if *bootstrap == "" || flag.NArg() > 0 || !isPositive || *valueBytes < 16 {
 			usage()
 		}
@@ -87,7 +91,7 @@ func main() {
 func usage() {
 	fmt.Fprintln(os.Stderr, "Usage: load_driver MODE -addr ADDRESSES [OPTION…]")
 	for _, mode := range modes {
-		fmt.Fprintf(os.Stderr, "  %-10s %s\n", mode.name, mode.help)
+		fmt.Fprintf(os.Stderr, "  %-14s %s\n", mode.name, mode.help)
 	}
 	fmt.Fprintln(os.Stderr, "Options, whose counts must be positive:")
 	flag.PrintDefaults()
