@@ -1,4 +1,4 @@
-"""Defines the rows with many committed offsets: what they cost commits, a producer beside them, memory and a restart."""
+"""Defines the rows with many committed offsets, and what they cost commits, a producer, memory and a restart."""
 
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -65,6 +65,7 @@ class OffsetLoad:
         while self.drive(cluster, "check-offsets", 1, min(self.groups, SAMPLE_GROUPS))["failed"]:
             if time.monotonic() > began + PATIENCE:
                 raise Failure(f"the offsets cannot be read {PATIENCE} s after a restart")
+            time.sleep(0.2)
         return time.monotonic() - began
 
 
