@@ -170,7 +170,7 @@ impl Store {
         tokio::spawn(scrub_all(&store.context.settings, &store.replicas, store.stopping.clone()));
         Ok(store)
     }
-    /// Recovers one replica (S5): loads its checkpoint, refills its tables, truncates its segments
+    /// Recovers one replica (S5): loads its checkpoint, empties its tables, truncates its segments
     /// to the checkpoint's positions and removes files that the checkpoint does not list.
     ///
     /// A damaged segment is not an error: it is recorded and awaits repair. Earlier handles of this

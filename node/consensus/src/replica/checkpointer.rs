@@ -126,6 +126,7 @@ impl Checkpointer {
     /// replica's oldest entries purged.
     pub(crate) async fn run(mut self, urged: &Notify) -> CheckpointerStopped {
         let mut due = Instant::now() + self.period.time;
+        let mut fill_due = Instant::now() + FILL_PAUSE;
         loop {
             let applied = &self.shard.core.applied;
             let give_all_up = tokio::select! {
@@ -134,8 +135,9 @@ impl Checkpointer {
                 () = sleep_until(due) => false,
                 () = self.until_worth_sharing(due) => false,
                 () = urged.notified() => true,
-                () = sleep(FILL_PAUSE), if self.shard.store().has_unfilled_table() => {
+                () = sleep_until(fill_due), if self.shard.store().has_unfilled_table() => {
                     applied.fill_table().await;
+                    fill_due = Instant::now() + FILL_PAUSE;
                     continue;
                 }
                 () = self.shard.store().until_sync_fails() => {
@@ -143,6 +145,7 @@ impl Checkpointer {
                 }
             };
             due = Instant::now() + self.period.time;
+            self.shard.store().notice_emptied_table();
             let is_current = self.shard.applied_index() == self.last && !applied.must_rewrite();
             if is_current && !give_all_up && !self.is_failing {
                 self.purge_idle_log().await;

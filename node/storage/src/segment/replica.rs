@@ -54,6 +54,8 @@ pub(super) struct ReplicaFiles {
     pub(super) groups: Arc<GroupRows>,
     /// The first of their keys that has yet to be copied to the tables, if any.
     pub(super) unfilled_from: Option<Vec<u8>>,
+    /// The generation of the tables when that copy began.
+    pub(super) table_generation: u64,
     /// The row files that were begun since that checkpoint.
     pub(super) unlisted_row_files: BTreeSet<SegmentKey>,
     /// The row file in which damage was found last.

@@ -4,9 +4,12 @@
 use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::Mutex;
 use waymark_node_base::compute::Compute;
 use waymark_node_state::Row;
 use waymark_proto::ids::ReplicaKey;
@@ -25,14 +28,28 @@ const LARGEST_GROUP: u64 = 64 << 10;
 const FILES: [&str; 3] = ["conf", "db", "blobs"];
 const SNAPSHOT: &[u8] = b"snap.";
 
+/// A renewal waits so often for so long until the old database has closed.
+const CLOSE_POLLS: u32 = 50;
+const CLOSE_POLL: Duration = Duration::from_millis(20);
+
+#[derive(Debug, Default)]
+enum Database {
+    /// It is opened on first use.
+    #[default]
+    Closed,
+    Open(Arc<sled::Db>),
+    /// See [`close`].
+    Closing(JoinHandle<()>),
+}
+
 /// Rows of all shards in one sled database.
 #[derive(Debug)]
 pub struct SledTables {
     folder: PathBuf,
-    /// `None` until first use. Every user holds the lock, so that `renew` has exclusive access,
-    /// which it needs because sled locks its files.
-    db: RwLock<Option<sled::Db>>,
+    /// The lock is never held during a call of sled that might not return.
+    database: Mutex<Database>,
     generation: AtomicU64,
+    largest_group: u64,
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "the shape that map_err takes")]
@@ -79,26 +96,66 @@ impl SledTables {
     /// [`TableEngine::clear`] removes any earlier database.
     #[must_use]
     pub fn in_folder(folder: PathBuf) -> Self {
-        Self { folder, db: RwLock::default(), generation: AtomicU64::new(1) }
+        Self {
+            folder,
+            database: Mutex::default(),
+            generation: AtomicU64::new(1),
+            largest_group: LARGEST_GROUP,
+        }
     }
 
-    fn with<T>(
+    /// Makes the tables hold groups of any size. A node without peers has nothing else from which
+    /// it could repair a row file.
+    #[must_use]
+    pub fn with_large_groups(self) -> Self {
+        Self { largest_group: u64::MAX, ..self }
+    }
+
+    /// While an earlier database is still closing, the tables are empty and take no rows.
+    fn with<T: Default>(
         &self,
         work: impl FnOnce(&sled::Db) -> Result<T, sled::Error>,
     ) -> Result<T, TableError> {
-        if let Some(db) = self.db.read().as_ref() {
-            return work(db).map_err(refused);
-        }
-        let mut db = self.db.write();
-        if db.is_none() {
-            let config = sled::Config::new().path(&self.folder).cache_capacity(CACHE);
-            *db = Some(config.flush_every_ms(None).open().map_err(refused)?);
-        }
-        db.as_ref().map_or_else(
-            || Err(TableError("they are not open".to_owned())),
-            |db| work(db).map_err(refused),
-        )
+        let Some(db) = self.open().map_err(refused)? else { return Ok(T::default()) };
+        work(&db).map_err(refused)
     }
+
+    fn open(&self) -> Result<Option<Arc<sled::Db>>, sled::Error> {
+        let mut database = self.database.lock();
+        match &*database {
+            Database::Open(db) => return Ok(Some(Arc::clone(db))),
+            Database::Closing(thread) if !thread.is_finished() => return Ok(None),
+            Database::Closing(_) => drop(self.generation.fetch_add(1, Ordering::SeqCst)),
+            Database::Closed => {}
+        }
+        *database = Database::Closed;
+        let config = sled::Config::new().path(&self.folder).cache_capacity(CACHE);
+        let db = Arc::new(config.flush_every_ms(None).open()?);
+        *database = Database::Open(Arc::clone(&db));
+        Ok(Some(db))
+    }
+}
+
+/// Closes a database on a thread of its own, because after some I/O errors sled waits indefinitely
+/// for a write that has failed. No other database is opened until then, so at most one is leaked.
+#[allow(clippy::disallowed_methods, reason = "a simulation never uses sled")]
+fn close(db: Arc<sled::Db>) -> io::Result<Database> {
+    let thread = thread::Builder::new().name("wm-sled-close".to_owned()).spawn(move || {
+        while Arc::strong_count(&db) > 1 {
+            thread::sleep(CLOSE_POLL);
+        }
+    })?;
+    for _ in 0..CLOSE_POLLS {
+        if thread.is_finished() {
+            return Ok(Database::Closed);
+        }
+        thread::sleep(CLOSE_POLL);
+    }
+    tracing::warn!(
+        "the offsets table does not close after an error. Until it does, or until the node is \
+         restarted, groups are read from the checkpoints, which is slower"
+    );
+    Ok(Database::Closing(thread))
 }
 
 impl TableEngine for SledTables {
@@ -107,7 +164,14 @@ impl TableEngine for SledTables {
     }
 
     fn largest_group(&self) -> u64 {
-        LARGEST_GROUP
+        // A lock that is taken means an opening or a renewal, for which the runtime must not wait.
+        let is_closing =
+            |database: &Database| matches!(database, Database::Closing(it) if !it.is_finished());
+        if self.database.try_lock().is_some_and(|it| is_closing(&it)) {
+            0
+        } else {
+            self.largest_group
+        }
     }
 
     fn generation(&self) -> u64 {
@@ -115,14 +179,23 @@ impl TableEngine for SledTables {
     }
 
     fn renew(&self, generation: u64) -> Result<(), TableError> {
-        let mut db = self.db.write();
+        let mut database = self.database.lock();
         if self.generation() != generation {
             return Ok(());
         }
         self.generation.fetch_add(1, Ordering::SeqCst);
-        drop(db.take());
-        remove_database(&self.folder)
-            .map_err(|error| TableError(format!("{}: {error}", self.folder.display())))
+        let failed = |error| TableError(format!("{}: {error}", self.folder.display()));
+        *database = match std::mem::take(&mut *database) {
+            Database::Open(db) => close(db).map_err(failed)?,
+            other => other,
+        };
+        if matches!(*database, Database::Closing(_)) {
+            // The file stays open, so removing it would not free its space.
+            drop(
+                std::fs::OpenOptions::new().write(true).truncate(true).open(self.folder.join("db")),
+            );
+        }
+        remove_database(&self.folder).map_err(failed)
     }
 
     /// Removes the files without reading them, since they are not trusted after a restart. sled's
@@ -240,6 +313,20 @@ mod tests {
         std::fs::write(&path, b"a file").expect("written");
         let reported = SledTables::in_folder(path.clone()).clear().expect_err("it is no folder");
         assert!(reported.to_string().contains(&path.display().to_string()), "{reported}");
+    }
+
+    #[test]
+    fn a_write_that_has_failed_never_blocks_the_tables() {
+        let data = tempfile::tempdir().expect("a folder");
+        let tables = SledTables::in_folder(data.path().join("tables"));
+        let row = |key: u8, bytes| [Row { key: vec![key], value: Some(vec![key; bytes]) }];
+        tables.write(KEY, &row(1, 10)).expect("written");
+        std::fs::remove_dir_all(data.path().join("tables")).expect("removed");
+        // sled gives so large a value a file of its own.
+        tables.write(KEY, &row(2, 1 << 20)).expect_err("the folder is gone");
+        tables.renew(tables.generation()).expect("renewed");
+        assert_eq!(tables.scan(KEY, b"").expect("works"), []);
+        tables.write(KEY, &row(3, 10)).expect("works");
     }
 
     #[test]

@@ -242,6 +242,22 @@ fn a_group_is_read_from_the_row_files_when_the_tables_fail() {
 }
 
 #[test]
+fn tables_that_an_error_has_emptied_are_filled_again() {
+    simulated(async {
+        let (disk, mut groups) = (SimDisk::new(1), LoadedGroups::new());
+        let replica = OpenReplica::open(&disk).await.unwrap();
+        groups.fill(&replica, 0..100).await;
+        replica.shard.notice_emptied_table();
+        assert!(!replica.shard.has_unfilled_table());
+        replica.tables.is_broken.store(true, Ordering::SeqCst);
+        groups.fill(&replica, 0..1).await;
+        replica.shard.notice_emptied_table();
+        replica.fill_table().await;
+        assert_eq!(replica.tables.scan(KEY, &[]).unwrap().len(), 2 * 100);
+    });
+}
+
+#[test]
 fn groups_are_read_and_changed_while_a_start_fills_the_tables() {
     simulated(async {
         let (disk, mut groups) = (SimDisk::new(1), LoadedGroups::new());

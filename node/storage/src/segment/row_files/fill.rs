@@ -1,5 +1,6 @@
-//! Copies the groups of a checkpoint to the tables after it was opened or installed. The replica
-//! serves requests meanwhile, and reads from the row files the groups that are not copied yet.
+//! Copies the groups of a checkpoint to the tables after it was opened or installed, or after an
+//! error has emptied them. The replica serves requests meanwhile, and reads from the row files the
+//! groups that are not copied yet.
 
 use waymark_macros::boxed;
 use waymark_node_base::coverage_marks::mark;
@@ -7,7 +8,7 @@ use waymark_node_state::rows::{CONTENT_PREFIX, PackedKey, RowChecksum, content_p
 use waymark_node_state::{NotLoaded, Row};
 use waymark_proto::stored::StoredRow;
 
-use super::MergedRows;
+use super::{GroupRows, MergedRows};
 use crate::segment::replica::ReplicaStore;
 use crate::shard_store::StoreError;
 
@@ -19,6 +20,20 @@ impl ReplicaStore {
     #[must_use]
     pub fn has_unfilled_table(&self) -> bool {
         self.known().unfilled_from.is_some()
+    }
+
+    /// Lets [`Self::fill_table`] begin again if an error has emptied the tables.
+    pub fn notice_emptied_table(&self) {
+        if self.known().table_generation != self.context.tables.generation() {
+            self.begin_to_fill(&self.group_rows());
+        }
+    }
+
+    pub(super) fn begin_to_fill(&self, rows: &GroupRows) {
+        let has_groups = !rows.files.is_empty() || !rows.newest.is_empty();
+        let mut known = self.known();
+        known.unfilled_from = has_groups.then(|| CONTENT_PREFIX.to_vec());
+        known.table_generation = self.context.tables.generation();
     }
 
     /// Returns whether the tables should have a group.
@@ -37,7 +52,7 @@ impl ReplicaStore {
         let Some(from) = self.known().unfilled_from.clone() else { return Ok(()) };
         let read = self.next_groups(&from).await;
         let (rows, next) = read.inspect_err(|error| self.note_row_error(error))?;
-        // An engine that fails now would fail again, and a miss only takes longer.
+        // An engine that has failed gets time to recover. Meanwhile a miss only takes longer.
         let is_written = self.context.write_table(self.key, rows).await;
         self.known().unfilled_from = next.filter(|_| is_written);
         mark!("table-filled");

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use waymark_macros::boxed;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_state::rows::{
-    CONTENT_PREFIX, PackedKey, RowChecksum, SUMMARY_PREFIX, UnpackedGroup, content_prefix,
-    is_packed, read_summary,
+    PackedKey, RowChecksum, SUMMARY_PREFIX, UnpackedGroup, content_prefix, is_packed, read_summary,
 };
 use waymark_node_state::{NotLoaded, RowError, ShardState};
 use waymark_proto::stored::StoredRow;
@@ -50,8 +49,7 @@ impl ReplicaStore {
     /// Verifies every packed row of a checkpoint, and indexes its row files. The tables are emptied,
     /// and [`Self::fill_table`] fills them again.
     pub(crate) async fn open_groups(&self, rows: GroupRows) -> Result<GroupRows, StoreError> {
-        let has_groups = !rows.files.is_empty() || !rows.newest.is_empty();
-        self.known().unfilled_from = has_groups.then(|| CONTENT_PREFIX.to_vec());
+        self.begin_to_fill(&rows);
         self.context.clear_table(self.key).await;
         let mut merged = self.merged(&rows.files, &rows.newest, &[]).await?;
         let (mut expected, mut found) = (RowChecksum::default(), RowChecksum::default());

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use tokio::time::{Duration, timeout};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_state::rows::{PackedKey, RowChecksum, content_prefix, read_summary};
@@ -15,6 +16,9 @@ use waymark_proto::ids::ReplicaKey;
 use crate::segment::store_context::StoreContext;
 use crate::tables::{Rows, TableEngine, TableError};
 
+/// No call of a working engine takes this long.
+const PATIENCE: Duration = Duration::from_secs(20);
+
 impl StoreContext {
     /// Calls the engine where it may block. After an error, the tables are recreated empty, because
     /// an engine that has met a full disk may never work again.
@@ -22,21 +26,24 @@ impl StoreContext {
         &self,
         work: impl FnOnce(&dyn TableEngine) -> Result<T, TableError> + Send + 'static,
     ) -> Option<T> {
-        let tables = Arc::clone(&self.tables);
-        let attempt = move || {
-            let generation = tables.generation();
-            // sled panics on some kinds of corruption.
-            let outcome = catch_unwind(AssertUnwindSafe(|| work(&*tables)));
-            let panicked = |_| Err(TableError("the engine has panicked".to_owned()));
-            outcome.unwrap_or_else(panicked).inspect_err(|error| {
-                let renewal = tables.renew(generation).err().map(|error| error.to_string());
-                tracing::warn!(
-                    %error, renewal,
-                    "the tables cannot be used, so they are emptied and groups are read from the checkpoints"
-                );
-            })
+        let (tables, generation) = (Arc::clone(&self.tables), self.tables.generation());
+        // sled panics on some kinds of corruption, and hangs after some I/O errors.
+        let attempt = move || catch_unwind(AssertUnwindSafe(|| work(&*tables)));
+        let error = match timeout(PATIENCE, self.tables.compute().run(attempt)).await {
+            Ok(Ok(Ok(outcome))) => return Some(outcome),
+            Ok(Ok(Err(error))) => error,
+            Ok(Err(_)) => TableError("the engine has panicked".to_owned()),
+            Err(_) => TableError(format!("the engine has not responded within {PATIENCE:?}")),
         };
-        self.tables.compute().run(attempt).await.ok()
+        tracing::warn!(
+            %error,
+            "the tables cannot be used, so they are emptied and groups are read from the checkpoints"
+        );
+        let tables = Arc::clone(&self.tables);
+        if let Err(error) = self.tables.compute().run(move || tables.renew(generation)).await {
+            tracing::warn!(%error, "the tables cannot be emptied");
+        }
+        None
     }
 
     pub(crate) async fn clear_table(&self, replica: ReplicaKey) {
