@@ -107,6 +107,7 @@ async fn abandoned_groups_are_deleted_by_their_idle_time_or_their_name() {
     };
     assert!(machines.json("waymark group list")["groups"][0]["idle_ms"].is_u64());
     machines.expect("waymark group delete", 2, "GROUP");
+    machines.expect("waymark group delete --match ''", 2, "the pattern is empty");
     machines.expect("waymark group delete --idle-for 1h", 0, "nothing to delete");
     let selection = "waymark group delete --match '^group-1.?$' --idle-for 1ms";
     assert_eq!(machines.run(&format!("{selection} --dry-run")).lines().count(), 11);

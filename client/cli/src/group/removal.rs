@@ -6,8 +6,9 @@ use std::time::Duration;
 use clap::Args;
 use regex::Regex;
 use serde::Serialize;
+use tokio::time::Instant;
 use waymark_client_core::{
-    Admin, ErrorCode, GroupDetails, GroupFilter, GroupState, MembersToRemove,
+    Admin, ErrorCode, GroupDetails, GroupFilter, GroupState, GroupType, MembersToRemove,
 };
 
 use super::super::Context;
@@ -26,7 +27,7 @@ pub struct DeleteArguments {
     groups: Vec<String>,
     /// Delete the groups without members whose name matches this regular expression somewhere
     /// [default: only the named groups]
-    #[arg(long = "match", value_name = "REGEX", conflicts_with = "groups")]
+    #[arg(long = "match", value_name = "REGEX", conflicts_with = "groups", value_parser = nonempty_pattern)]
     pattern: Option<Regex>,
     /// Delete the groups that have had neither a member nor a commit for this long, such as 7d.
     /// With --match, a group must pass both tests [default: any idle time]
@@ -77,6 +78,14 @@ pub(super) async fn delete(
     context.finished(failure)
 }
 
+/// An unset shell variable gives an empty pattern, which would select every group.
+fn nonempty_pattern(text: &str) -> Result<Regex, String> {
+    if text.is_empty() {
+        return Err("the pattern is empty. To select every group, write '.'".to_owned());
+    }
+    Regex::new(text).map_err(|error| error.to_string())
+}
+
 impl Deleted {
     fn text(&self) -> String {
         match (self.changed, self.dry_run) {
@@ -87,7 +96,7 @@ impl Deleted {
     }
 }
 
-/// Deletes the empty groups that match a pattern and have been idle long enough. A group that is
+/// Deletes the empty consumer groups that match a pattern and have been idle long enough. A group that is
 /// used again or deleted meanwhile is passed over.
 async fn delete_selected(
     admin: &Admin,
@@ -98,13 +107,22 @@ async fn delete_selected(
 ) -> Result<Exit, Failure> {
     let filter = GroupFilter { states: vec![GroupState::Empty], pattern: pattern.to_owned() };
     let (listings, details) = admin.list_groups_with_details(&filter).await?;
+    let listed_at = Instant::now();
     let mut failure = incomplete(&listings.silent_nodes, &details, idle_for.is_some());
     let all = listings.groups.into_iter().zip(details);
-    let idle = all.filter(|(_, details)| details.idle >= idle_for);
-    let (names, mut count): (Vec<String>, _) = (idle.map(|(it, _)| it.group).collect(), 0);
+    // A share group commits nothing, so its idle time does not show whether jobs are waiting in it.
+    let (queues, idle): (Vec<_>, Vec<_>) = all
+        .filter(|(_, details)| details.idle >= idle_for)
+        .partition(|(_, details)| details.group_type == GroupType::Share);
+    for (queue, _) in queues {
+        print_note!("note: share group {:?} stays. To delete it, give its name", queue.group);
+    }
+    let (names, mut count): (Vec<String>, _) =
+        (idle.into_iter().map(|(it, _)| it.group).collect(), 0);
     for part in names.chunks(DELETED_AT_ONCE) {
-        let outcomes =
-            admin.delete_idle_groups(part, idle_for.unwrap_or_default(), dry_run).await?;
+        // A group that has been idle for less than this was used after it was listed.
+        let least_idle = idle_for.unwrap_or_default().max(listed_at.elapsed());
+        let outcomes = admin.delete_idle_groups(part, least_idle, dry_run).await?;
         for (group, outcome) in part.iter().cloned().zip(outcomes) {
             match outcome {
                 Ok(()) => {
@@ -122,7 +140,9 @@ async fn delete_selected(
         }
     }
     if count == 0 && failure.is_none() {
-        print_note!("note: no group without members fits, so there is nothing to delete");
+        print_note!(
+            "note: no consumer group without members matches, so there is nothing to delete"
+        );
     }
     context.finished(failure)
 }

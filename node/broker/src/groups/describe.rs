@@ -242,7 +242,10 @@ impl BrokerCore {
     fn summary(&self, state: &ShardState, name: &str, stored: &StoredSummary) -> GroupSummary {
         let active = stored.is_pinned.then(|| state.active_group(name)).flatten();
         let GroupTraits { assignor, protocol, client_assigned, .. } = &*stored.traits;
-        let idle_since_ms = stored.idle_since_ms();
+        let now_ms = self.env.clock.now_ms();
+        // Without members, only the offsets of an open transaction pin a group. It is committing.
+        let is_committing = stored.is_pinned && active.is_none();
+        let idle_since_ms = if is_committing { Some(now_ms) } else { stored.idle_since_ms() };
         GroupSummary {
             group: name.to_owned(),
             phase: active.map_or(GroupPhase::Empty, phase),
@@ -250,8 +253,7 @@ impl BrokerCore {
             generation: stored.generation,
             members: active.map_or(0, |group| group.members.len()),
             committed: stored.positions as usize,
-            idle_ms: idle_since_ms
-                .map(|since| self.env.clock.now_ms().saturating_sub(since).max(0)),
+            idle_ms: idle_since_ms.map(|since| now_ms.saturating_sub(since).max(0)),
             assignor: *assignor,
             protocol: protocol.clone(),
             rebalance: RebalanceView::new(client_assigned.as_ref(), protocol.as_ref()),
