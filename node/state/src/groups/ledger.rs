@@ -389,7 +389,7 @@ mod tests {
         for (at, fact) in ledger.iter() {
             loaded.restore(at, &fact, ledger.is_cut_before(at, &fact));
         }
-        ledger.dirty.clear();
+        (ledger.dirty, ledger.latest_author) = (Vec::new(), None);
         assert_eq!(loaded, ledger);
         ledger.forget(|partition| partition == at(0));
         assert_eq!(ledger.exact_since_ms(), exact_since(&ledger));
