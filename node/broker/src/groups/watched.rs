@@ -252,11 +252,10 @@ fn end_round(core: &BrokerCore, watched: &WatchedGroups, coverage: LagCoverage) 
 fn note(core: &BrokerCore, coverage: LagCoverage) -> Option<Note> {
     let LagCoverage { groups, unwatched_groups, unwatched_groups_with_members, .. } = coverage;
     let advice = match unwatched_groups_with_members {
-        0 => {
-            "Those that have been idle longest are left out. Delete abandoned groups with `waymark \
-              group delete --idle-for 7d --dry-run`, or set broker.offset_retention"
-                .to_owned()
-        }
+        0 => "Those that have been idle longest are left out. List abandoned groups with `waymark \
+             group delete --idle-for 7d --dry-run` and delete them without --dry-run, or set \
+             broker.offset_retention"
+            .to_owned(),
         count => format!(
             "That includes {count} with members. Watch those with `waymark group lag`, or add nodes"
         ),

@@ -117,7 +117,8 @@ pub(crate) fn follow_checkpoint(
 /// Records why a replica is not running. `why` describes the last failed requests.
 fn note_waiting(replicas: &Replicas, shard: ShardId, path: &str, why: &str) {
     let what = format!(
-        "{path} is damaged, the replica waits for a peer's checkpoint{why}. Keep the shard's other nodes running"
+        "{path} is damaged, the replica waits for a peer's checkpoint{why}. Keep the shard's \
+         other nodes running. If it has none, restore a backup"
     );
     replicas.waiting.send_modify(|all| drop(all.insert(shard, what)));
 }
@@ -148,7 +149,8 @@ async fn from_any_peer(
         }
         let why = reasons.join("; ");
         tracing::warn!(%shard, why, again_after = ?pause, "no peer has sent a checkpoint yet");
-        note_waiting(replicas, shard, path, &format!(" ({why})"));
+        let why = if why.is_empty() { why } else { format!(" ({why})") };
+        note_waiting(replicas, shard, path, &why);
         sleep(pause).await;
         pause = (pause * 2).min(LONGEST_PAUSE);
     }
