@@ -96,8 +96,8 @@ impl Deleted {
     }
 }
 
-/// Deletes the empty consumer groups that match a pattern and have been idle long enough. A group that is
-/// used again or deleted meanwhile is passed over.
+/// Deletes the empty consumer groups that match a pattern and have been idle long enough. A group
+/// that is used again or deleted meanwhile is passed over.
 async fn delete_selected(
     admin: &Admin,
     pattern: &str,

@@ -186,8 +186,9 @@ impl ShardState {
         names.into_iter().flatten().collect()
     }
 
-    /// Drains one of the [`Self::changed_groups`] ahead of [`Self::drain_rows`], which then has less
-    /// to do. These rows must be stored together with those, and a later row replaces an earlier one.
+    /// Drains one of the [`Self::changed_groups`] ahead of [`Self::drain_rows`], which then has
+    /// less to do. These rows must be stored together with those, and a later row replaces an
+    /// earlier one.
     pub fn drain_group(&mut self, name: &str) -> Vec<Row> {
         let mut rows = Vec::new();
         packed_group::drain_group(&mut self.groups, name, &mut rows);

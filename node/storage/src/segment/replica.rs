@@ -171,12 +171,6 @@ impl ReplicaStore {
         self.context.may_pack_groups.load(Ordering::Relaxed)
     }
 
-    /// Waits until no other replica of the node writes a checkpoint with many changed offsets.
-    /// Together, their copies of those offsets would take the node's memory and its CPU at once.
-    pub async fn turn_for_large_checkpoint(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        self.context.large_checkpoint.lock().await
-    }
-
     /// Returns the memory that the replica's idle groups may take.
     #[must_use]
     pub fn group_cache_bytes(&self) -> usize {

@@ -1,6 +1,6 @@
-//! The contract of the offsets table: the packed rows of groups, by replica and key. A group
-//! that is not in memory is usually loaded from here. The table is never an authority (S5), and never makes
-//! anything durable: the checkpoint does.
+//! The contract of the offsets table: the packed rows of groups, by replica and key. A group that
+//! is not in memory is usually loaded from here. The table is never an authority (S5), and never
+//! makes anything durable: the checkpoint does.
 
 mod memory;
 mod sled;

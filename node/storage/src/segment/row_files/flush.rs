@@ -167,6 +167,12 @@ impl GroupRows {
 }
 
 impl ReplicaStore {
+    /// Waits until no other replica of the node writes a checkpoint with many changed offsets.
+    /// Together, their copies of those offsets would take the node's memory and its CPU at once.
+    pub async fn turn_for_large_checkpoint(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.context.large_checkpoint.lock().await
+    }
+
     /// Returns the packed rows of the checkpoint at `index`, whose own file would hold `newest`.
     /// With the summaries of all groups, it replaces every row file.
     pub(crate) async fn flush_groups(

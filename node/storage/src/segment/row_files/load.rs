@@ -46,8 +46,8 @@ impl ReplicaStore {
         StoreError::Damaged { path: self.checkpoint_path(), offset: 0, what: why.to_string() }
     }
 
-    /// Verifies every packed row of a checkpoint, and indexes its row files. The tables are emptied,
-    /// and [`Self::fill_table`] fills them again.
+    /// Verifies every packed row of a checkpoint, and indexes its row files. The tables are
+    /// emptied, and [`Self::fill_table`] fills them again.
     pub(crate) async fn open_groups(&self, rows: GroupRows) -> Result<GroupRows, StoreError> {
         self.begin_to_fill(&rows);
         self.context.clear_table(self.key).await;
