@@ -2,16 +2,48 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::{Value, json};
 use waymark_node::state::Catalog;
-use waymark_node::storage::backup::{Backup, BundleDefect};
+use waymark_node::storage::backup::{Backup, BundleDefect, LostGroups};
+use waymark_proto::printable::printable;
+
+/// The most lost groups of one shard that the text lists.
+const LISTED_GROUPS: usize = 20;
 
 /// Returns the end of a sentence about the backup. Only what was read is called whole.
-pub(super) fn verdict(defects: &[BundleDefect], has_read_all: bool) -> &'static str {
+pub(super) fn verdict(
+    defects: &[BundleDefect],
+    lost_groups: &[LostGroups],
+    has_read_all: bool,
+) -> &'static str {
     match defects {
+        [] if !lost_groups.is_empty() => "has lost committed offsets:",
         [] if has_read_all => "is whole.",
         [] => "has all its objects. Its offloaded records were not read: --dry-run reads them.",
         _ => "lacks records, whose offsets readers will pass over:",
     }
+}
+
+/// Describes what one shard has lost of its consumer groups.
+pub(super) fn group_lines(lost: &LostGroups) -> Vec<String> {
+    let LostGroups { shard, files, names, kept, .. } = lost;
+    let mut lines: Vec<String> =
+        files.iter().map(|file| format!("  {}", printable(file))).collect();
+    lines.push(format!(
+        "    Shard {shard} keeps {kept} consumer groups. Some of them may have older offsets, deleted \
+         groups may return, and groups may be missing."
+    ));
+    let listed = names.iter().take(LISTED_GROUPS);
+    lines.extend(listed.map(|name| format!("    Lost: group {name:?}")));
+    if names.len() > LISTED_GROUPS {
+        let more = names.len() - LISTED_GROUPS;
+        lines.push(format!("    Lost: {more} more groups, which --output json lists"));
+    }
+    lines
+}
+
+pub(super) fn group_json(LostGroups { shard, files, names, kept, .. }: &LostGroups) -> Value {
+    json!({ "shard": shard.0, "files": files, "groups": names, "kept_groups": kept })
 }
 
 /// Returns a sentence for each way in which a gap changes the records around it.

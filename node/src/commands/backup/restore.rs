@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use indicatif::{HumanBytes, ProgressBar};
 use serde_json::{Value, json};
 use waymark_client::cli::{EXIT_CODES, Failure, HostCommand};
@@ -16,7 +17,8 @@ use waymark_node::node::{plan_restore, restore};
 use waymark_node::state::access::AccessState;
 use waymark_node::state::catalog::LoweredOffset;
 use waymark_node::storage::backup::{
-    Backup, BackupError, BucketBackup, BundleCheck, BundleDefect, OpenBackup, ShardManifest,
+    Backup, BackupError, BucketBackup, BundleCheck, BundleDefect, LostGroups, OpenBackup,
+    ShardManifest,
 };
 use waymark_node::storage::bundles::BundleStore;
 use waymark_node::storage::disk::Disk;
@@ -67,6 +69,8 @@ struct SavedBackup {
     /// Its directory or its name, for errors.
     label: PathBuf,
     backup: Backup,
+    /// The index as it was read, before any loss was accepted.
+    index: Bytes,
     disk: Box<dyn Disk>,
     store: Option<BundleStore>,
 }
@@ -85,7 +89,8 @@ impl SavedBackup {
         let backup = Backup::load(&disk).await.map_err(|error| unusable(directory, error))?;
         let backup = backup.filter(|backup| backup.manifests().next().is_some());
         let backup = backup.ok_or_else(|| unusable(directory, BackupError::Unfinished))?;
-        Ok(Self { label: directory.to_owned(), backup, disk: Box::new(disk), store: None })
+        let index = backup.encode();
+        Ok(Self { label: directory.to_owned(), backup, index, disk: Box::new(disk), store: None })
     }
 
     async fn in_bucket(config: &Config, address: &BackupAddress) -> Result<Self, Failure> {
@@ -106,7 +111,8 @@ impl SavedBackup {
             );
         }
         let OpenBackup { backup, disk, .. } = named.open().await.map_err(refused)?;
-        Ok(Self { label: label.into(), backup, disk: Box::new(disk), store: Some(store) })
+        let index = backup.encode();
+        Ok(Self { label: label.into(), backup, index, disk: Box::new(disk), store: Some(store) })
     }
 
     fn checking_bar(&self) -> Result<ProgressBar, BackupError> {
@@ -120,14 +126,14 @@ impl SavedBackup {
         config: &Config,
         arguments: &RestoreArguments,
     ) -> Result<Vec<BundleDefect>, Failure> {
-        let index = self.backup.encode();
         let bar = self.checking_bar().map_err(|error| unusable(&self.label, error))?;
         let progress = |bytes| bar.inc(bytes);
         let found =
             self.backup.accept_loss(self.disk.as_ref(), self.store.as_ref(), &progress).await;
         let defects = found.map_err(|error| unusable(&self.label, error))?;
         // Objects also vanish when a share is unmounted, or a run replaces the backup.
-        if !defects.is_empty() && Self::open(config, arguments).await?.backup.encode() != index {
+        let has_lost = !defects.is_empty() || self.backup.encode() != self.index;
+        if has_lost && Self::open(config, arguments).await?.index != self.index {
             return Err(unusable(
                 &self.label,
                 "the backup was replaced during its check: restore again",
@@ -161,6 +167,12 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
         let plan = Box::pin(plan_restore(&config, backup, disk.as_ref(), &options)).await;
         plan.map_err(|error| unusable(label, error))
     };
+    // A plan reads the groups, so their loss is accepted before the first one.
+    let mut lost_groups = Vec::new();
+    if arguments.accept_loss {
+        let found = Box::pin(saved.backup.accept_lost_groups(saved.disk.as_ref())).await;
+        lost_groups = found.map_err(|error| unusable(label, error))?;
+    }
     let mut plan = plan_for(&saved).await?;
     // The check of a large backup takes hours, so these mistakes are reported before it. But the
     // cluster's id depends on what is lost.
@@ -181,7 +193,7 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
         Box::pin(saved.check(arguments.dry_run)).await.map_err(|error| unusable(label, error))?;
     }
     let SavedBackup { backup, disk, .. } = &saved;
-    let report = report(backup, &plan, &defects, config.node.id, arguments);
+    let report = report(backup, &plan, (&defects, &lost_groups), config.node.id, arguments);
     if !arguments.dry_run {
         check_settings(&config, Some(&plan))?;
         let env = node::environment(&config).map_err(|failure| of_node(failure.into()))?;
@@ -266,18 +278,19 @@ fn lowered_output(
 fn report(
     backup: &Backup,
     plan: &RestorePlan,
-    defects: &[BundleDefect],
+    (defects, lost_groups): (&[BundleDefect], &[LostGroups]),
     node: u32,
     arguments: &RestoreArguments,
 ) -> (Value, String) {
     let dry_run = arguments.dry_run;
     let has_read_all = dry_run || arguments.accept_loss || plan.bundles.is_empty();
     let (time, bytes) = (time_text(backup.time_ms), HumanBytes(plan.bytes()));
-    let verdict = loss::verdict(defects, has_read_all);
+    let verdict = loss::verdict(defects, lost_groups, has_read_all);
     let mut lines =
         vec![format!("The backup of cluster {} as of {time} {verdict}", backup.cluster)];
     let warnings = loss::warnings(backup, &plan.catalog, defects);
     lines.extend(defects_output(defects).1);
+    lines.extend(lost_groups.iter().flat_map(loss::group_lines));
     lines.extend(warnings.iter().map(|warning| format!("  warning: {warning}")));
     lines.extend(plan.changes.topics.iter().map(|change| format!("  {change}")));
     let (lowered, notes): (Vec<_>, Vec<_>) =
@@ -314,6 +327,7 @@ fn report(
         "bytes": plan.bytes(),
         "offloaded_bytes": offloaded,
         "damaged_bundles": defects_output(defects).0,
+        "lost_groups": Vec::from_iter(lost_groups.iter().map(loss::group_json)),
         "read_all": has_read_all,
         "warnings": warnings,
         "topic_changes": plan.changes.topics,

@@ -24,6 +24,7 @@ use crate::digest::Digest;
 use crate::disk::{Disk, OpenMode};
 use crate::segment::frame::frames_of;
 use crate::segment::key::SegmentKey;
+use crate::segment::manifest::ROW_FILES;
 use crate::segment::replica::io_error;
 
 /// What stands in for the lost records of a shard.
@@ -37,7 +38,7 @@ pub(super) struct ShardGaps {
 
 impl Backup {
     /// Reads every byte, and leaves a gap for all that is missing, damaged or archived. Returns the
-    /// defects, by partition and offset.
+    /// defects, by partition and offset. Call [`Self::accept_lost_groups`] first.
     ///
     /// # Errors
     /// If the disk or the bucket fails: an outage is no loss.
@@ -93,6 +94,10 @@ impl SavedShard {
         let applied = self.manifest.applied();
         let mut defects = Vec::new();
         for (key, whole) in self.segments.iter().rev() {
+            if key.at == ROW_FILES {
+                progress(whole.bytes);
+                continue;
+            }
             let path = self.manifest.path(*key);
             let mut sound = VerifiedPrefix::empty(*key);
             let what = match read_to_flaw(disk, &path, (*key, whole.bytes), &mut sound, progress)

@@ -14,6 +14,7 @@ mod error;
 mod gaps;
 mod in_bucket;
 mod index;
+mod lost_groups;
 mod lost_pages;
 mod restore;
 mod shard;
@@ -26,6 +27,7 @@ pub use in_bucket::{
     BundleCheck, BundleDefect, HeldBundles, OpenBackup, copy_bundles, held_bundles, list_in_bucket,
 };
 pub use index::Backup;
+pub use lost_groups::LostGroups;
 pub use shard::ShardManifest;
 pub use update::ShardSource;
 

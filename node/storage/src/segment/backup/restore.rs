@@ -50,7 +50,7 @@ impl Backup {
     }
 }
 
-async fn defect(
+pub(super) async fn defect(
     disk: &dyn Disk,
     path: &str,
     key: SegmentKey,

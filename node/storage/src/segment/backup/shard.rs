@@ -18,7 +18,7 @@ use crate::raft_record::LogId;
 use crate::segment::key::SegmentKey;
 use crate::segment::manifest::{self, FileExtent, Files, Manifest, ROW_FILES};
 use crate::segment::row_files::MergedRows;
-use crate::shard_store::Checkpoint;
+use crate::shard_store::{Checkpoint, StoreError};
 use crate::tables::Rows;
 
 /// The folder of all shards' folders.
@@ -36,7 +36,7 @@ pub struct ShardManifest {
     pub(super) gaps: ShardGaps,
 }
 
-fn newer(why: impl std::error::Error) -> BackupError {
+pub(super) fn newer(why: impl std::error::Error) -> BackupError {
     BackupError::Newer(why.to_string())
 }
 
@@ -120,6 +120,19 @@ impl ShardManifest {
         backup: &dyn Disk,
         is_wanted: &(dyn Fn(GroupView<'_>) -> bool + Sync),
     ) -> Result<ShardState, BackupError> {
+        match self.rows_of_groups(backup, is_wanted).await {
+            Err(BackupError::Store(StoreError::Damaged { path, what, .. })) => {
+                Err(BackupError::DamagedFiles(vec![format!("{path} cannot be read: {what}")]))
+            }
+            rows => self.state_with(rows?),
+        }
+    }
+
+    async fn rows_of_groups(
+        &self,
+        backup: &dyn Disk,
+        is_wanted: &(dyn Fn(GroupView<'_>) -> bool + Sync),
+    ) -> Result<Rows, BackupError> {
         let (packed, path_of) = (self.decoded()?.group_rows(), |key| self.path(key));
         let open =
             |prefix| MergedRows::open(backup, &path_of, &packed.files, &packed.newest, prefix);
@@ -139,7 +152,7 @@ impl ShardManifest {
                 rows.extend(content);
             }
         }
-        self.state_with(rows)
+        Ok(rows)
     }
 
     /// Returns the bundles that the checkpoint names, by partition and offset.

@@ -73,7 +73,7 @@ pub(super) fn encode(rows: Vec<StoredRow>, offset: i64, generation: u64) -> Byte
 }
 
 /// Returns the rows of a verified frame, or `None` if it holds something else.
-pub(super) fn decode(frame: &Bytes) -> Option<Vec<StoredRow>> {
+pub(crate) fn decode(frame: &Bytes) -> Option<Vec<StoredRow>> {
     let block = RowBlock::decode(frame.slice(FRAME_OVERHEAD + HEADER_LEN..)).ok()?;
     (!block.rows.is_empty()).then_some(block.rows)
 }

@@ -24,7 +24,7 @@ mod load;
 mod merge;
 mod table;
 
-pub(super) use format::RowFile;
+pub(super) use format::{RowFile, decode as rows_in_frame};
 pub(super) use merge::MergedRows;
 use waymark_proto::stored::StoredRow;
 
