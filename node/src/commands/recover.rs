@@ -132,7 +132,7 @@ async fn recover(
     } else {
         all.iter().for_each(|(plan, bucket)| show(plan, bucket, &names));
         passed_over.iter().for_each(|why| print_line!("Not here: {why}."));
-        print_line!("{}", verdict(all.len(), arguments.accept_loss));
+        print_line!("{}", verdict(all.len(), passed_over.len(), arguments.accept_loss));
     }
     Ok(())
 }
@@ -189,8 +189,11 @@ fn is_of_this_shard_alone(error: &RecoveryError) -> bool {
     )
 }
 
-fn verdict(shards: usize, done: bool) -> String {
+fn verdict(shards: usize, passed_over: usize, done: bool) -> String {
     match (shards, done) {
+        (0, _) if passed_over > 0 => "No shard was changed, because the shards above cannot be recovered on this node. If another node \
+                                      has an intact replica of them, continue there. If no node has one, restore a backup."
+            .to_owned(),
         (0, _) => "Nothing to do: no shard has lost its majority and can be recovered here.".to_owned(),
         (_, true) => "Done. Start this node: its shards elect leaders among the remaining replicas, and lost replicas are replaced once \
                       their nodes run."
