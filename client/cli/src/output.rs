@@ -239,6 +239,15 @@ pub(super) fn or_dash<T: fmt::Display>(value: Option<T>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
+/// Explains that a list lacks what some nodes coordinate.
+pub(super) fn missing_from(items: &str, nodes: &[i32]) -> String {
+    format!(
+        "{items} may be missing, because these nodes did not respond or have a shard without a \
+         leader: {}. Run `waymark cluster health` for details",
+        listed(nodes)
+    )
+}
+
 /// Formats nodes as `1,2,3`.
 pub(super) fn listed(nodes: &[i32]) -> String {
     if nodes.is_empty() {

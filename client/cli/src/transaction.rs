@@ -7,7 +7,7 @@ use waymark_client_core::{Error, ErrorCode, TransactionDescription, TransactionL
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
-use super::output::{Output, listed, or_dash, printable, rendered, table};
+use super::output::{Output, missing_from, or_dash, printable, rendered, table};
 use crate::json::transaction_row;
 
 #[derive(Debug, Clone, Subcommand)]
@@ -133,10 +133,7 @@ fn list(listings: &TransactionListings, all: bool, out: &mut Output) -> Result<E
                 text += &format!("\nthese are the oldest of {total}");
             }
             if !silent_nodes.is_empty() {
-                text += &format!(
-                    "\nNOT whole: the transactions of nodes that did not answer are missing: {}",
-                    listed(silent_nodes)
-                );
+                text += &format!("\nINCOMPLETE: {}", missing_from("transactions", silent_nodes));
             }
             text
         },

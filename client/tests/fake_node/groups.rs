@@ -446,6 +446,6 @@ async fn a_match_shows_what_it_found_and_says_whose_groups_are_missing() {
     for line in ["lag --match g --output json", "describe --match g --output json"] {
         let (exit, out, error) = fake.waymark(line).await;
         assert_eq!((exit, out.lines().count()), (Exit::Different, 1), "{line}: {error}");
-        assert!(error.ends_with("are missing: 3"), "{line}: {error}");
+        assert!(error.contains("without a leader: 3."), "{line}: {error}");
     }
 }

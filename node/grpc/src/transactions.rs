@@ -109,6 +109,7 @@ impl TransactionService for Api {
         // An empty list asks for all.
         bounded(request.producer_ids.len().max(1))?;
         request.producer_ids.sort_unstable();
+        let leaderless = self.leaderless_nodes(&call).await;
         let mut answer = v1::ListTransactionsResponse::default();
         match self.admin().list_transactions(request.all, call.deadline).await {
             Ok(own) => answer
@@ -134,6 +135,9 @@ impl TransactionService for Api {
                 answer.transactions.extend(other.transactions);
                 answer.total += other.total;
             }
+        }
+        if answer.silent_nodes.is_empty() {
+            answer.silent_nodes = leaderless;
         }
         answer.total -= drop_repeats(&mut answer.transactions);
         keep_oldest(&mut answer.transactions);

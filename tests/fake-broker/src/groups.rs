@@ -165,6 +165,10 @@ impl GroupCoordinator for FakeGroups {
         is_listed.then_some(own).into_iter().collect()
     }
 
+    async fn leaderless_nodes(&self, _: Instant) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     async fn describe(&self, group: &str, _: Instant) -> Result<GroupDescription, Failure> {
         if let Some(code) = self.contents.lock().describe_refusal {
             return Err(Failure::new(code, "not described"));

@@ -8,7 +8,7 @@ use serde::Serialize;
 use waymark_client_core::{GroupDetails, GroupFilter, GroupListings, GroupState};
 
 use super::super::Context;
-use super::super::output::{listed, or_dash, rendered, table};
+use super::super::output::{missing_from, or_dash, rendered, table};
 use super::{EXIT_CODES, Exit, Failure};
 
 #[derive(Debug, Clone, Args)]
@@ -130,13 +130,13 @@ fn text(reported: &ListedGroups) -> String {
             or_dash(group.idle_ms.map(Duration::from_millis).map(idle_time)),
         ]);
     }
-    let mut text =
-        if reported.groups.is_empty() { "no groups".to_owned() } else { rendered(&lines) };
+    let mut text = match (reported.groups.is_empty(), reported.silent_nodes.is_empty()) {
+        (true, true) => "no groups".to_owned(),
+        (true, false) => "no groups were found".to_owned(),
+        (false, _) => rendered(&lines),
+    };
     if !reported.silent_nodes.is_empty() {
-        let nodes = listed(&reported.silent_nodes);
-        text.push_str(&format!(
-            "\nNOT whole: groups of nodes that did not answer are missing: {nodes}"
-        ));
+        text.push_str(&format!("\nINCOMPLETE: {}", missing_from("groups", &reported.silent_nodes)));
     }
     text
 }

@@ -35,7 +35,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
-use super::output::listed;
+use super::output::missing_from;
 pub(super) use settings::AUTO_OFFSET_RESET;
 
 /// The commands about groups.
@@ -115,8 +115,7 @@ async fn select_groups(
         let new = found.groups.into_iter().map(|group| group.group);
         chosen.extend(new.filter(|group| !named.contains(group)));
         if !found.silent_nodes.is_empty() {
-            let nodes = listed(&found.silent_nodes);
-            let message = format!("groups of nodes that did not answer are missing: {nodes}");
+            let message = missing_from("groups", &found.silent_nodes);
             incomplete = Some(Failure::new(Exit::Different, message));
         }
     }

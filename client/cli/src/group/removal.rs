@@ -12,7 +12,7 @@ use waymark_client_core::{
 };
 
 use super::super::Context;
-use super::super::output::{listed, or_dash, printable};
+use super::super::output::{missing_from, or_dash, printable};
 use super::settings::note_kept_settings;
 use super::{EXIT_CODES, Exit, Failure, about};
 
@@ -150,7 +150,7 @@ async fn delete_selected(
 /// Returns the failure to end with if some groups could not be considered.
 fn incomplete(silent_nodes: &[i32], details: &[GroupDetails], needs_idle: bool) -> Option<Failure> {
     let message = if !silent_nodes.is_empty() {
-        format!("groups of nodes that did not answer are missing: {}", listed(silent_nodes))
+        missing_from("groups", silent_nodes)
     } else if needs_idle && details.iter().any(|details| details.idle.is_none()) {
         "some groups were passed over, because a node older than 0.6.0 reports no idle time"
             .to_owned()

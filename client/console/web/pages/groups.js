@@ -55,7 +55,7 @@ export const GROUP_COLUMNS = {
 
 /** @param {{ nodes?: Maybe<number[]> }} props */
 export const SilentNodes = ({ nodes }) =>
-  nodes?.length ? html`<${Banner} tone="unknown"><b>No answer from ${nodeNames(nodes)}:</b> groups that are coordinated there may be missing.<//>` : null;
+  nodes?.length ? html`<${Banner} tone="unknown"><b>No complete answer from ${nodeNames(nodes)}:</b> groups may be missing, because a node is unreachable or a shard has no leader.<//>` : null;
 
 /** All groups, or those that read a topic. @param {{ topic?: string }} props */
 export function GroupTable({ topic }) {

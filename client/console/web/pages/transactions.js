@@ -63,7 +63,7 @@ export default function TransactionsPage() {
     Readers of committed records wait at the first record of an open transaction. The cluster aborts one that outlasts its timeout.
   <//>`;
   return html`<${PageHead} title="Transactions" command=${command('transaction list', [], { all })} />
-    ${silent.length > 0 && html`<${Banner} tone="unknown"><b>No answer from ${nodeNames(silent)}:</b> transactions that are coordinated there may be missing.<//>`}
+    ${silent.length > 0 && html`<${Banner} tone="unknown"><b>No complete answer from ${nodeNames(silent)}:</b> transactions may be missing, because a node is unreachable or a shard has no leader.<//>`}
     <${Card} title=${title} tools=${tools}>
       <${PagedTable} label="Transactions" polled=${polled} columns=${COLUMNS} usualSort="-age_ms" empty=${empty}
         id=${(/** @type {TransactionRow} */ row) => row.transactional_id} />

@@ -98,7 +98,8 @@ pub struct TransactionListings {
     pub transactions: Vec<TransactionDescription>,
     /// Their number without that limit.
     pub total: i64,
-    /// The nodes that did not answer. The transactions that they coordinate are missing.
+    /// Nodes whose transactions are missing, because they did not respond or one of their shards
+    /// has no leader.
     pub silent_nodes: Vec<i32>,
 }
 

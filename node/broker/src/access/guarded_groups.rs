@@ -8,7 +8,7 @@ use waymark_node_state::access::Operation::{Delete, Describe, Read};
 use waymark_node_state::access::Resource;
 use waymark_node_state::command::OffsetCommit;
 use waymark_proto::failure::{Failure, RetryClass};
-use waymark_proto::ids::{TopicId, TopicPartition};
+use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
 
 use super::denial::denied_type;
 use super::guard::Guard;
@@ -156,6 +156,10 @@ impl GroupCoordinator for Guard {
     async fn led(&self, query: GroupQuery<'_>) -> Vec<GroupSummary> {
         let is_wanted = &|it: &GroupSummary| (query.is_wanted)(it) && self.may_list(&it.group);
         self.parts().groups.led(GroupQuery { is_wanted, ..query }).await
+    }
+
+    async fn leaderless_nodes(&self, deadline: Instant) -> Vec<NodeId> {
+        self.parts().groups.leaderless_nodes(deadline).await
     }
 
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure> {

@@ -313,6 +313,10 @@ pub trait GroupCoordinator: Send + Sync + Debug + 'static {
     /// Lists groups that this node coordinates, in the order of their names.
     async fn led(&self, query: GroupQuery<'_>) -> Vec<GroupSummary>;
 
+    /// Returns the nodes whose lists of groups and transactions are incomplete, because one of
+    /// their shards has no leader. Waits briefly for an election.
+    async fn leaderless_nodes(&self, deadline: Instant) -> Vec<NodeId>;
+
     /// Describes a group. Linearizable.
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure>;
 

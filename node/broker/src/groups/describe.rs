@@ -14,7 +14,7 @@ use waymark_node_state::groups::{
 };
 use waymark_node_state::{Feature, Refusal, ShardState};
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::TopicPartition;
+use waymark_proto::ids::{NodeId, TopicPartition};
 
 use super::assigned::{assigned, count_down};
 use super::coordinator::{
@@ -116,6 +116,10 @@ impl GroupCoordinator for Broker {
         all.sort_by(|a, b| a.group.cmp(&b.group));
         all.truncate(query.limit);
         all
+    }
+
+    async fn leaderless_nodes(&self, deadline: Instant) -> Vec<NodeId> {
+        self.core.nodes_of_leaderless_groups(deadline).await
     }
 
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure> {

@@ -11,6 +11,7 @@ use waymark_proto::v1;
 
 use super::super::Api;
 use super::super::call::CallContext;
+use super::super::convert::cluster::node_number;
 use super::super::convert::fields::{known, optional};
 use super::super::convert::group_history::{change, event, number_after, summary};
 use super::super::convert::groups::phase;
@@ -42,6 +43,7 @@ impl Api {
         };
         // A node that does not know the ACLs yet must not answer with an empty list.
         self.guard.may(Operation::Describe, Resource::CLUSTER)?;
+        let leaderless = self.leaderless_nodes(call).await;
         // One more shows that the list goes on.
         let query = GroupQuery { after: Some(&after), is_wanted, limit: size + 1 };
         let own = self.groups().led(query).await;
@@ -68,9 +70,21 @@ impl Api {
                 }
             }
         }
+        if silent_nodes.is_empty() {
+            silent_nodes = leaderless;
+        }
         let next_page_token = one_page(&mut groups, size, others_go_on);
         let none = v1::ListGroupsResponse::default();
         Ok(v1::ListGroupsResponse { groups, next_page_token, silent_nodes, ..none })
+    }
+
+    /// Returns the nodes to report as missing from a list although they respond. Only the node that
+    /// merges the lists of all nodes checks this.
+    pub(crate) async fn leaderless_nodes(&self, call: &CallContext) -> Vec<i32> {
+        if !call.may_hop() {
+            return Vec::new();
+        }
+        self.groups().leaderless_nodes(call.deadline).await.into_iter().map(node_number).collect()
     }
 
     pub(super) async fn history_of(

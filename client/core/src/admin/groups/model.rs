@@ -117,7 +117,8 @@ impl From<wire::GroupSummary> for GroupListing {
 pub struct GroupListings {
     /// The groups, sorted by name.
     pub groups: Vec<GroupListing>,
-    /// Nodes whose groups are missing here, because they did not answer.
+    /// Nodes whose groups are missing here, because they did not respond or one of their shards has
+    /// no leader.
     pub silent_nodes: Vec<i32>,
 }
 
