@@ -54,6 +54,7 @@ mod forwarding;
 mod frame;
 mod groups;
 mod limits;
+mod listed_shards;
 mod metadata_stream;
 mod methods;
 mod metric_history;

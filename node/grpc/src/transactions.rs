@@ -16,6 +16,7 @@ use super::convert::cluster::node_number;
 use super::convert::fields::optional;
 use super::convert::topics::id_bytes;
 use super::fan_out::ask_every_node;
+use super::listed_shards::{ElectionWait, ListedShards};
 use super::node_clients;
 use super::status::whole_call;
 use super::topic_refs::bounded;
@@ -97,19 +98,14 @@ impl Api {
             failure: None,
         }
     }
-}
 
-#[async_impl]
-impl TransactionService for Api {
-    async fn list_transactions(
+    /// Lists the transactions of all nodes, or only this node's if the request was forwarded.
+    async fn merged_transactions(
         &self,
-        request: Request<v1::ListTransactionsRequest>,
-    ) -> Result<Response<v1::ListTransactionsResponse>, Status> {
-        let (call, mut request) = CallContext::split(request);
-        // An empty list asks for all.
-        bounded(request.producer_ids.len().max(1))?;
-        request.producer_ids.sort_unstable();
-        let leaderless = self.leaderless_nodes(&call).await;
+        call: &CallContext,
+        request: &v1::ListTransactionsRequest,
+    ) -> Result<(v1::ListTransactionsResponse, ListedShards), Status> {
+        let mut shards = ListedShards::own(self);
         let mut answer = v1::ListTransactionsResponse::default();
         match self.admin().list_transactions(request.all, call.deadline).await {
             Ok(own) => answer
@@ -127,8 +123,8 @@ impl TransactionService for Api {
             let ask = |channel, asked| async move {
                 node_clients::transactions(channel).list_transactions(asked).await
             };
-            for (node, other) in ask_every_node(self, &call, request, ask).await {
-                let Some(other) = other.map(Response::into_inner) else {
+            for (node, other) in ask_every_node(self, call, request.clone(), ask).await {
+                let Some(other) = other.map(|response| shards.add(response)) else {
                     answer.silent_nodes.push(node);
                     continue;
                 };
@@ -136,12 +132,29 @@ impl TransactionService for Api {
                 answer.total += other.total;
             }
         }
-        if answer.silent_nodes.is_empty() {
-            answer.silent_nodes = leaderless;
-        }
         answer.total -= drop_repeats(&mut answer.transactions);
         keep_oldest(&mut answer.transactions);
-        Ok(Response::new(answer))
+        Ok((answer, shards))
+    }
+}
+
+#[async_impl]
+impl TransactionService for Api {
+    async fn list_transactions(
+        &self,
+        request: Request<v1::ListTransactionsRequest>,
+    ) -> Result<Response<v1::ListTransactionsResponse>, Status> {
+        let (call, mut request) = CallContext::split(request);
+        // An empty list asks for all.
+        bounded(request.producer_ids.len().max(1))?;
+        request.producer_ids.sort_unstable();
+        let wait = ElectionWait::new(&call);
+        loop {
+            let (mut list, shards) = self.merged_transactions(&call, &request).await?;
+            if !wait.repeats(self, &shards, &mut list.silent_nodes).await {
+                return Ok(shards.respond(&call, list));
+            }
+        }
     }
 
     async fn describe_transaction(

@@ -1,6 +1,6 @@
 //! A scriptable fake coordinator: a test sets each member's assignment and inspects the requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use waymark_node_broker::groups::coordinator::{
     ResetOutcome, ResetRequest,
 };
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::{NodeId, TopicPartition};
+use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
 #[derive(Debug, Default)]
 struct Contents {
@@ -165,8 +165,12 @@ impl GroupCoordinator for FakeGroups {
         is_listed.then_some(own).into_iter().collect()
     }
 
-    async fn leaderless_nodes(&self, _: Instant) -> Vec<NodeId> {
-        Vec::new()
+    fn listed_shards(&self) -> BTreeSet<ShardId> {
+        BTreeSet::new()
+    }
+
+    fn nodes_of_unlisted_shards(&self, _: &BTreeSet<ShardId>) -> BTreeSet<NodeId> {
+        BTreeSet::new()
     }
 
     async fn describe(&self, group: &str, _: Instant) -> Result<GroupDescription, Failure> {

@@ -1,5 +1,7 @@
 //! The rights that consumer groups need.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -8,7 +10,7 @@ use waymark_node_state::access::Operation::{Delete, Describe, Read};
 use waymark_node_state::access::Resource;
 use waymark_node_state::command::OffsetCommit;
 use waymark_proto::failure::{Failure, RetryClass};
-use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
+use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 
 use super::denial::denied_type;
 use super::guard::Guard;
@@ -158,8 +160,12 @@ impl GroupCoordinator for Guard {
         self.parts().groups.led(GroupQuery { is_wanted, ..query }).await
     }
 
-    async fn leaderless_nodes(&self, deadline: Instant) -> Vec<NodeId> {
-        self.parts().groups.leaderless_nodes(deadline).await
+    fn listed_shards(&self) -> BTreeSet<ShardId> {
+        self.parts().groups.listed_shards()
+    }
+
+    fn nodes_of_unlisted_shards(&self, listed: &BTreeSet<ShardId>) -> BTreeSet<NodeId> {
+        self.parts().groups.nodes_of_unlisted_shards(listed)
     }
 
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure> {

@@ -74,7 +74,7 @@ impl ShardLocation {
 
     /// Returns whether the shard takes no writes. Replicas keep naming their last leader while no
     /// majority can elect another one.
-    pub(crate) fn is_offline(&self) -> bool {
+    pub(super) fn is_offline(&self) -> bool {
         self.leader.is_none() || self.lacks_majority()
     }
 }

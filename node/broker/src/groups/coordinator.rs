@@ -1,7 +1,7 @@
 //! Interface of the broker for the group service, in domain types. The group's coordinator answers
 //! every call. Never names a generated type.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub use waymark_node_state::groups::{
     RebalancePhase, Subscription,
 };
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::{NodeId, TopicPartition};
+use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
 pub use super::classic_calls::{
     Assigner, ClassicSync, GenerationMember, JoinedGeneration, RebalanceView, SentShare,
@@ -313,9 +313,11 @@ pub trait GroupCoordinator: Send + Sync + Debug + 'static {
     /// Lists groups that this node coordinates, in the order of their names.
     async fn led(&self, query: GroupQuery<'_>) -> Vec<GroupSummary>;
 
-    /// Returns the nodes whose lists of groups and transactions are incomplete, because one of
-    /// their shards has no leader. Waits briefly for an election.
-    async fn leaderless_nodes(&self, deadline: Instant) -> Vec<NodeId>;
+    /// Returns the shards whose groups and transactions this node lists at present.
+    fn listed_shards(&self) -> BTreeSet<ShardId>;
+
+    /// Returns the nodes of the shards that coordinate groups but are not among `listed`.
+    fn nodes_of_unlisted_shards(&self, listed: &BTreeSet<ShardId>) -> BTreeSet<NodeId>;
 
     /// Describes a group. Linearizable.
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure>;

@@ -1,6 +1,7 @@
 //! Groups as operators see them: lists, members, events, the ledger, and the changes that only
 //! operators make. Owns nothing.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use waymark_node_state::groups::{
 };
 use waymark_node_state::{Feature, Refusal, ShardState};
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::{NodeId, TopicPartition};
+use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
 use super::assigned::{assigned, count_down};
 use super::coordinator::{
@@ -118,8 +119,20 @@ impl GroupCoordinator for Broker {
         all
     }
 
-    async fn leaderless_nodes(&self, deadline: Instant) -> Vec<NodeId> {
-        self.core.nodes_of_leaderless_groups(deadline).await
+    fn listed_shards(&self) -> BTreeSet<ShardId> {
+        self.core.listed_shards().map(|shard| shard.id()).collect()
+    }
+
+    fn nodes_of_unlisted_shards(&self, listed: &BTreeSet<ShardId>) -> BTreeSet<NodeId> {
+        let unlisted = self.core.catalog(|catalog| {
+            let shards = catalog.shards().map(|entry| entry.shard);
+            let mut shards = shards.filter(|shard| catalog.has_groups(*shard)).peekable();
+            shards.peek()?;
+            let unlisted = shards.filter(|shard| !listed.contains(shard));
+            Some(unlisted.flat_map(|shard| catalog.voters_of(shard)).collect())
+        });
+        // A node that does not know the shards yet cannot tell what is missing.
+        unlisted.ok().flatten().unwrap_or_else(|| [self.core.node].into())
     }
 
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure> {

@@ -33,7 +33,6 @@ mod eager;
 mod expulsion;
 mod joins;
 mod lag;
-mod leaderless;
 mod liveness;
 mod offset_expiration;
 mod progress;

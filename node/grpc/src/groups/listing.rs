@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tonic::Response;
 use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::groups::coordinator::{GroupQuery, GroupSummary};
 use waymark_node_broker::limits::group_id;
@@ -11,12 +12,12 @@ use waymark_proto::v1;
 
 use super::super::Api;
 use super::super::call::CallContext;
-use super::super::convert::cluster::node_number;
 use super::super::convert::fields::{known, optional};
 use super::super::convert::group_history::{change, event, number_after, summary};
 use super::super::convert::groups::phase;
 use super::super::convert::topics::{cut_page, page_after, page_size, page_token};
 use super::super::fan_out::ask_every_node;
+use super::super::listed_shards::{ElectionWait, ListedShards};
 use super::super::node_clients;
 use super::super::refusal::refuse;
 
@@ -25,8 +26,22 @@ impl Api {
     pub(super) async fn listed(
         &self,
         call: &CallContext,
-        request: v1::ListGroupsRequest,
-    ) -> Result<v1::ListGroupsResponse, Failure> {
+        request: &v1::ListGroupsRequest,
+    ) -> Result<Response<v1::ListGroupsResponse>, Failure> {
+        let wait = ElectionWait::new(call);
+        loop {
+            let (mut page, shards) = self.merged_page(call, request).await?;
+            if !wait.repeats(self, &shards, &mut page.silent_nodes).await {
+                return Ok(shards.respond(call, page));
+            }
+        }
+    }
+
+    async fn merged_page(
+        &self,
+        call: &CallContext,
+        request: &v1::ListGroupsRequest,
+    ) -> Result<(v1::ListGroupsResponse, ListedShards), Failure> {
         let size = page_size(request.page_size)?;
         let after = page_after(&request.page_token)?.to_owned();
         let pattern = regex::Regex::new(&request.pattern).map_err(|error| {
@@ -43,7 +58,7 @@ impl Api {
         };
         // A node that does not know the ACLs yet must not answer with an empty list.
         self.guard.may(Operation::Describe, Resource::CLUSTER)?;
-        let leaderless = self.leaderless_nodes(call).await;
+        let mut shards = ListedShards::own(self);
         // One more shows that the list goes on.
         let query = GroupQuery { after: Some(&after), is_wanted, limit: size + 1 };
         let own = self.groups().led(query).await;
@@ -57,11 +72,10 @@ impl Api {
         let (mut silent_nodes, mut others_go_on) = (Vec::new(), false);
         if call.may_hop() {
             let others = ask_every_node(self, call, request.clone(), |channel, part| async move {
-                let answer = node_clients::groups(channel).list_groups(part).await?;
-                Ok(answer.into_inner())
+                node_clients::groups(channel).list_groups(part).await
             });
             for (node, answered) in others.await {
-                match answered {
+                match answered.map(|response| shards.add(response)) {
                     Some(theirs) => {
                         groups.extend(theirs.groups);
                         others_go_on |= !theirs.next_page_token.is_empty();
@@ -70,21 +84,9 @@ impl Api {
                 }
             }
         }
-        if silent_nodes.is_empty() {
-            silent_nodes = leaderless;
-        }
         let next_page_token = one_page(&mut groups, size, others_go_on);
         let none = v1::ListGroupsResponse::default();
-        Ok(v1::ListGroupsResponse { groups, next_page_token, silent_nodes, ..none })
-    }
-
-    /// Returns the nodes to report as missing from a list although they respond. Only the node that
-    /// merges the lists of all nodes checks this.
-    pub(crate) async fn leaderless_nodes(&self, call: &CallContext) -> Vec<i32> {
-        if !call.may_hop() {
-            return Vec::new();
-        }
-        self.groups().leaderless_nodes(call.deadline).await.into_iter().map(node_number).collect()
+        Ok((v1::ListGroupsResponse { groups, next_page_token, silent_nodes, ..none }, shards))
     }
 
     pub(super) async fn history_of(

@@ -62,8 +62,7 @@ impl GroupService for Api {
         request: Request<v1::ListGroupsRequest>,
     ) -> Result<Response<v1::ListGroupsResponse>, Status> {
         let call = CallContext::of(&request);
-        let listed = self.listed(&call, request.into_inner()).await;
-        listed.map(Response::new).map_err(self.refused(&call))
+        self.listed(&call, request.get_ref()).await.map_err(self.refused(&call))
     }
 
     async fn describe_groups(
@@ -168,7 +167,7 @@ impl GroupService for Api {
         let (names, next_page_token) = if is_paged {
             let (page_size, page_token) = (request.page_size, request.page_token);
             let page = v1::ListGroupsRequest { page_size, page_token, ..Default::default() };
-            let listed = self.listed(&call, page).await.map_err(self.refused(&call))?;
+            let listed = self.listed(&call, &page).await.map_err(self.refused(&call))?.into_inner();
             (listed.groups.into_iter().map(|row| row.group_id).collect(), listed.next_page_token)
         } else {
             bounded_groups(&request.group_ids)?;
