@@ -22,6 +22,8 @@ struct GroupServiceState {
     events: Vec<wire::GroupEvent>,
     moves: wire::ResetOffsetsResponse,
     deletion: Option<wire::Failure>,
+    /// The idle time that the last deletion demanded.
+    min_idle_ms: Option<i64>,
     /// Refuses that many calls as if it were not ready.
     loading: u32,
     resets: Vec<wire::ResetOffsetsRequest>,
@@ -151,6 +153,7 @@ impl wire::group_service_server::GroupService for FakeGroupService {
         &self,
         request: Request<wire::DeleteGroupsRequest>,
     ) -> RpcResult<wire::DeleteGroupsResponse> {
+        self.service.lock().min_idle_ms = request.get_ref().min_idle_ms;
         let refused = self.service.lock().deletion.clone();
         let results = request.into_inner().group_ids.into_iter().map(|group_id| {
             let failure = refused.clone().filter(|_| group_id == "busy");
@@ -437,6 +440,13 @@ async fn the_lag_of_a_group_that_is_named_twice_is_shown_twice() {
     let fake = FakeGroupService::start(service());
     let (exit, out, error) = fake.waymark("lag g g --output json").await;
     assert_eq!((exit, out.lines().count()), (Exit::Done, 2), "{error}");
+}
+
+#[tokio::test]
+async fn a_deletion_by_a_pattern_spares_groups_whose_idle_time_is_zero() {
+    let fake = FakeGroupService::start(service());
+    fake.waymark("delete --match g").await;
+    assert!(fake.service.lock().min_idle_ms >= Some(1));
 }
 
 #[tokio::test]

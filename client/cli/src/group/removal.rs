@@ -18,6 +18,8 @@ use super::{EXIT_CODES, Exit, Failure, about};
 
 /// The groups that one request deletes. Each is an entry, and commits wait behind those.
 const DELETED_AT_ONCE: usize = 200;
+/// The shortest idle time that a coordinator can tell from none.
+const LEAST_IDLE: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -120,8 +122,9 @@ async fn delete_selected(
     let (names, mut count): (Vec<String>, _) =
         (idle.into_iter().map(|(it, _)| it.group).collect(), 0);
     for part in names.chunks(DELETED_AT_ONCE) {
-        // A group that has been idle for less than this was used after it was listed.
-        let least_idle = idle_for.unwrap_or_default().max(listed_at.elapsed());
+        // A group that has been idle for less than this was used after it was listed. One with
+        // offsets in an open transaction has an idle time of zero.
+        let least_idle = idle_for.unwrap_or_default().max(listed_at.elapsed()).max(LEAST_IDLE);
         let outcomes = admin.delete_idle_groups(part, least_idle, dry_run).await?;
         for (group, outcome) in part.iter().cloned().zip(outcomes) {
             match outcome {
