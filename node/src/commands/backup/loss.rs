@@ -10,6 +10,11 @@ use waymark_proto::printable::printable;
 /// The most lost groups of one shard that the text lists.
 const LISTED_GROUPS: usize = 20;
 
+/// What to do about lost groups, whose type is lost with them.
+pub(super) const GROUP_ADVICE: &str = "  A lost group may skip records when it starts again. Before you start its members, use \
+    `waymark group reset` for a consumer group, or `waymark group alter GROUP --set \
+    share.auto.offset.reset=earliest` for a share group.";
+
 /// Returns the end of a sentence about the backup. Only what was read is called whole.
 pub(super) fn verdict(
     defects: &[BundleDefect],
@@ -24,13 +29,13 @@ pub(super) fn verdict(
     }
 }
 
-/// Describes what one shard has lost of its consumer groups.
+/// Describes what one shard has lost of its groups.
 pub(super) fn group_lines(lost: &LostGroups) -> Vec<String> {
     let LostGroups { shard, files, names, kept, .. } = lost;
     let mut lines: Vec<String> =
         files.iter().map(|file| format!("  {}", printable(file))).collect();
     lines.push(format!(
-        "    Shard {shard} keeps {kept} consumer groups. Some of them may have older offsets, deleted \
+        "    Shard {shard} keeps {kept} groups. Some of them may have older offsets, deleted \
          groups may return, and groups may be missing."
     ));
     let listed = names.iter().take(LISTED_GROUPS);

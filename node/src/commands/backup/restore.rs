@@ -164,8 +164,7 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
     let name = arguments.name.clone().unwrap_or_default();
     let options = RestoreOptions { name, keeps_expired: arguments.keep_expired };
     let plan_for = async |SavedBackup { backup, disk, .. }: &SavedBackup| {
-        let plan = Box::pin(plan_restore(&config, backup, disk.as_ref(), &options)).await;
-        plan.map_err(|error| unusable(label, error))
+        Box::pin(plan_restore(&config, backup, disk.as_ref(), &options)).await
     };
     // A plan reads the groups, so their loss is accepted before the first one.
     let mut lost_groups = Vec::new();
@@ -173,7 +172,12 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
         let found = Box::pin(saved.backup.accept_lost_groups(saved.disk.as_ref())).await;
         lost_groups = found.map_err(|error| unusable(label, error))?;
     }
-    let mut plan = plan_for(&saved).await?;
+    let plan = plan_for(&saved).await;
+    // A plan stops at the first unreadable file, but the operator needs to know all of them.
+    if matches!(plan, Err(RestoreError::Backup(BackupError::DamagedFiles(_)))) {
+        Box::pin(saved.check(false)).await.map_err(|error| unusable(label, error))?;
+    }
+    let mut plan = plan.map_err(|error| unusable(label, error))?;
     // The check of a large backup takes hours, so these mistakes are reported before it. But the
     // cluster's id depends on what is lost.
     if !arguments.dry_run {
@@ -188,7 +192,7 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
     let mut defects = Vec::new();
     if arguments.accept_loss {
         defects = Box::pin(saved.accept_loss(&config, arguments)).await?;
-        plan = plan_for(&saved).await?;
+        plan = plan_for(&saved).await.map_err(|error| unusable(label, error))?;
     } else {
         Box::pin(saved.check(arguments.dry_run)).await.map_err(|error| unusable(label, error))?;
     }
@@ -291,6 +295,7 @@ fn report(
     let warnings = loss::warnings(backup, &plan.catalog, defects);
     lines.extend(defects_output(defects).1);
     lines.extend(lost_groups.iter().flat_map(loss::group_lines));
+    lines.extend(lost_groups.first().map(|_| loss::GROUP_ADVICE.to_owned()));
     lines.extend(warnings.iter().map(|warning| format!("  warning: {warning}")));
     lines.extend(plan.changes.topics.iter().map(|change| format!("  {change}")));
     let (lowered, notes): (Vec<_>, Vec<_>) =

@@ -17,6 +17,8 @@ use waymark_node_state::{FRAME_OVERHEAD, STAMP_LEN, StampedBatch};
 /// A batch of format 2 has at least its header.
 const SMALLEST_BATCH: usize = 61;
 const CRC_AT: usize = 4;
+/// The position in a frame of its entry's index.
+pub(super) const INDEX_AT: usize = 8;
 const CRC_END: usize = 8;
 
 /// A batch that waits to be written. A clone shares the bytes.

@@ -1,4 +1,4 @@
-//! Lets a restore keep the consumer groups that are still intact in a backup whose row files are
+//! Lets a restore keep the groups that are still intact in a backup whose row files are
 //! corrupt or missing. Changes the backup only in memory.
 //!
 //! A group stays if its rows have the checksum that its summary holds, so it is always a state that
@@ -15,17 +15,21 @@ use waymark_proto::stored::StoredRow;
 use super::index::SavedShard;
 use super::restore::defect;
 use super::shard::newer;
-use super::verified::CHUNK;
+use super::verified::{CHUNK, next_chunk};
 use super::{Backup, BackupError};
-use crate::disk::{Disk, OpenMode};
+use crate::disk::{Disk, DiskFile, OpenMode};
+use crate::segment::frame::INDEX_AT;
 use crate::segment::key::SegmentKey;
 use crate::segment::manifest::{self, ROW_FILES};
 use crate::segment::replica::io_error;
 use crate::segment::row_files::rows_in_frame;
-use crate::segment::walk::{Flaw, FrameReader, FrameRun, FrameStep};
+use crate::segment::walk::{FrameReader, FrameRun, FrameStep};
 use crate::shard_store::Cut;
 
-/// What a shard has lost of its consumer groups.
+/// Bytes per read in the search for the frame after a corrupt one.
+const SEARCH_BYTES: usize = 32 << 10;
+
+/// What a shard has lost of its groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LostGroups {
@@ -126,8 +130,7 @@ fn is_loss(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidData)
 }
 
-/// Adds the rows of a file's intact frames. It continues after a corrupt frame only if the frame's
-/// head is intact, because elsewhere a user's text could pass for the start of a frame.
+/// Adds the rows of a file's intact frames.
 async fn add_readable_rows(
     disk: &dyn Disk,
     path: &str,
@@ -151,13 +154,31 @@ async fn add_readable_rows(
                 let found = rows_in_frame(&frame.bytes).unwrap_or_default();
                 rows.extend(found.into_iter().map(|row| (row.key, row.value)));
             }
-            FrameStep::Flaw(Flaw { end: Some(from), .. }) => {
+            FrameStep::Flaw(flaw) => {
+                let from = next_frame(&*file, FrameRun { from: flaw.position + 1, ..run }).await?;
                 let rest = FrameRun { from, first: None, ..run };
                 frames = FrameReader::new(file.clone(), rest, CHUNK);
             }
-            FrameStep::Flaw(_) | FrameStep::End => return Ok(()),
+            FrameStep::End => return Ok(()),
         }
     }
+}
+
+/// Returns where the next frame of a row file seems to begin, or else the end of the run. Each
+/// frame holds the file's generation. That is a digest of the content, so no user's text has it.
+async fn next_frame(file: &dyn DiskFile, run: FrameRun) -> io::Result<u64> {
+    let (generation, mut from) = (run.generation.to_le_bytes(), run.from);
+    let start_len = INDEX_AT + generation.len();
+    while from < run.to {
+        let bytes = file.read_at(from, next_chunk(from, run.to).min(SEARCH_BYTES)).await?;
+        let mut starts = bytes.windows(start_len);
+        if let Some(position) = starts.position(|start| start.ends_with(&generation)) {
+            return Ok(from + position as u64);
+        }
+        let Some(searched) = bytes.len().checked_sub(start_len) else { break };
+        from += searched as u64 + 1;
+    }
+    Ok(run.to)
 }
 
 /// Returns the groups whose rows fit their summaries, and the others.
