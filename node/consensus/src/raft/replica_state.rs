@@ -297,6 +297,7 @@ impl ReplicaState {
     }
 
     /// Returns the digest at `index`, or `None` if the replica is past it or reaches it too late.
+    /// The digest stands for evicted groups too, so there is none while a row file is corrupt.
     pub(crate) async fn state_digest(&self, index: u64, deadline: Instant) -> Option<[u8; 16]> {
         let (state, later) = {
             let live = self.read();
@@ -311,7 +312,8 @@ impl ReplicaState {
             None => state?,
         };
         let is_packed = self.features.active().contains(Feature::OffsetsTable);
-        Some(digest_of(state, is_packed).await)
+        let digest = digest_of(state, is_packed).await;
+        self.store.has_intact_row_files().await.then_some(digest)
     }
 
     pub(crate) fn announce(&self, leadership: super::observer::Leadership) {

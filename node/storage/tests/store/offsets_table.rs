@@ -326,6 +326,20 @@ fn a_corrupt_row_file_is_written_again_from_the_tables() {
 }
 
 #[test]
+fn a_verification_finds_a_corrupt_row_file_and_asks_for_its_repair() {
+    simulated(async {
+        let (disk, mut groups) = (SimDisk::new(1), LoadedGroups::new());
+        let replica = OpenReplica::open(&disk).await.unwrap();
+        groups.fill(&replica, 0..100).await;
+        assert!(replica.shard.has_intact_row_files().await);
+        let (path, bytes) = row_files(&disk).remove(0);
+        disk.rot(&path, bytes - 100..bytes, 1);
+        assert!(!replica.shard.has_intact_row_files().await);
+        assert!(replica.shard.has_damaged_row_file());
+    });
+}
+
+#[test]
 fn a_follower_pulls_only_the_row_files_that_it_lacks() {
     simulated(async {
         let (disks, mut groups) = ([SimDisk::new(1), SimDisk::new(2)], LoadedGroups::new());

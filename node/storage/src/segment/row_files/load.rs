@@ -90,6 +90,19 @@ impl ReplicaStore {
         Ok(self.context.tables.compute().run(move || ShardState::from_rows(shard, &rows)).await)
     }
 
+    /// Reads all row files, and returns whether they are intact. If one is corrupt, the next
+    /// checkpoint repairs it.
+    #[boxed]
+    pub async fn has_intact_row_files(&self) -> bool {
+        let groups = self.group_rows();
+        let read = async {
+            let mut rows = self.merged(&groups.files, &[], &[]).await?;
+            while rows.next_change().await?.is_some() {}
+            Ok(())
+        };
+        read.await.inspect_err(|error| self.note_row_error(error)).is_ok()
+    }
+
     pub(super) fn group_rows(&self) -> Arc<GroupRows> {
         Arc::clone(&self.known().groups)
     }
