@@ -363,7 +363,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} exports no series for the partitions of {{ $value }} groups, so their alerts cannot fire"
-          description: "Delete abandoned groups with `waymark group delete --idle-for 7d`, after a --dry-run."
+          description: "`waymark cluster health` says whether groups with members are among them, and what to do. The usual cause is abandoned groups."
 
       # Without the instance, so that a new coordinator continues the series.
       - record: waymark:group_given_up_records

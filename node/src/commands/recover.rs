@@ -195,6 +195,10 @@ fn verdict(shards: usize, passed_over: usize, done: bool) -> String {
                                       has an intact replica of them, continue there. If no node has one, restore a backup."
             .to_owned(),
         (0, _) => "Nothing to do: no shard has lost its majority and can be recovered here.".to_owned(),
+        (_, true) if passed_over > 0 => format!(
+            "Recovered {shards} shards, but not the {passed_over} above. Start this node to serve the recovered ones. For the others, \
+             continue on a node that has an intact replica of them. If no node has one, restore a backup."
+        ),
         (_, true) => "Done. Start this node: its shards elect leaders among the remaining replicas, and lost replicas are replaced once \
                       their nodes run."
             .to_owned(),
