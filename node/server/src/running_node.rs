@@ -267,6 +267,10 @@ async fn open_storage(
     let identity = recognise(env.disk.as_ref(), NodeId(config.node.id), nodes).await?;
     check_advertised(config, identity.is_some())?;
     let journal = options::journal(config, &env.random, identity.as_ref());
+    // A node without peers has nothing else from which it could repair a row file.
+    if journal.is_only_copy {
+        env.tables.hold_large_groups();
+    }
     let journal = Journal::open(Arc::clone(&env.disk), journal).await?;
     let (disk, tables) = (Arc::clone(&env.disk), Arc::clone(&env.tables));
     Ok((journal, Store::open(disk, tables, options::store(config)).await?))

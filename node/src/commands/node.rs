@@ -228,10 +228,7 @@ fn no_disk(config: &Config, error: &io::Error) -> NodeFailure {
 pub(super) fn environment(config: &Config) -> Result<Env, NodeFailure> {
     let open = if config.store.portable_io { RealDisk::open_portable } else { RealDisk::open };
     let disk = open(&config.node.data).map_err(|error| no_disk(config, &error))?;
-    let mut tables = SledTables::in_folder(PathBuf::from(&config.node.data).join("tables"));
-    if config.listed_nodes().len().max(config.cluster.seeds.len()) == 1 {
-        tables = tables.with_large_groups();
-    }
+    let tables = SledTables::in_folder(PathBuf::from(&config.node.data).join("tables"));
     Ok(Env {
         clock: Arc::new(SystemClock),
         random: Arc::new(Random::from_os()),

@@ -33,6 +33,8 @@ pub trait TableEngine: Send + Sync + Debug + 'static {
     fn largest_group(&self) -> u64 {
         u64::MAX
     }
+    /// Makes the engine hold groups of any size. Call it before any rows are written.
+    fn hold_large_groups(&self) {}
     /// Returns a number that changes when `renew` recreates the tables. The engine may also change
     /// it in `clear`, which runs before any rows are loaded.
     fn generation(&self) -> u64;

@@ -49,7 +49,7 @@ pub struct SledTables {
     /// The lock is never held during a call of sled that might not return.
     database: Mutex<Database>,
     generation: AtomicU64,
-    largest_group: u64,
+    largest_group: AtomicU64,
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "the shape that map_err takes")]
@@ -100,15 +100,8 @@ impl SledTables {
             folder,
             database: Mutex::default(),
             generation: AtomicU64::new(1),
-            largest_group: LARGEST_GROUP,
+            largest_group: AtomicU64::new(LARGEST_GROUP),
         }
-    }
-
-    /// Makes the tables hold groups of any size. A node without peers has nothing else from which
-    /// it could repair a row file.
-    #[must_use]
-    pub fn with_large_groups(self) -> Self {
-        Self { largest_group: u64::MAX, ..self }
     }
 
     /// While an earlier database is still closing, the tables are empty and take no rows.
@@ -170,8 +163,12 @@ impl TableEngine for SledTables {
         if self.database.try_lock().is_some_and(|it| is_closing(&it)) {
             0
         } else {
-            self.largest_group
+            self.largest_group.load(Ordering::Relaxed)
         }
+    }
+
+    fn hold_large_groups(&self) {
+        self.largest_group.store(u64::MAX, Ordering::Relaxed);
     }
 
     fn generation(&self) -> u64 {
