@@ -42,6 +42,13 @@ impl ListedShards {
         response.into_inner()
     }
 
+    /// Returns the nodes of the shards that no response has covered, as far as that is known.
+    pub(super) fn nodes_of_others(&self, api: &Api) -> Vec<i32> {
+        let nodes =
+            self.shards.iter().flat_map(|shards| api.groups.nodes_of_unlisted_shards(shards));
+        nodes.map(node_number).collect()
+    }
+
     /// Returns the response, which tells the shards to a node that merges it with others.
     pub(super) fn respond<T>(self, call: &CallContext, message: T) -> Response<T> {
         let mut response = Response::new(message);
@@ -73,13 +80,10 @@ impl ElectionWait {
         listed: &ListedShards,
         missing_nodes: &mut Vec<i32>,
     ) -> bool {
-        let (Some(until), Some(shards), []) = (self.until, &listed.shards, &missing_nodes[..])
-        else {
-            return false;
-        };
-        let nodes = api.groups.nodes_of_unlisted_shards(shards);
+        let Some(until) = self.until.filter(|_| missing_nodes.is_empty()) else { return false };
+        let nodes = listed.nodes_of_others(api);
         if nodes.is_empty() || Instant::now() + RETRY_PAUSE > until {
-            missing_nodes.extend(nodes.into_iter().map(node_number));
+            *missing_nodes = nodes;
             return false;
         }
         sleep(RETRY_PAUSE).await;

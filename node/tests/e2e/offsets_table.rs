@@ -175,6 +175,8 @@ async fn lists_are_incomplete_while_nodes_respond_but_cannot_reach_each_other() 
         let incomplete = "without a leader: 1,2,3.";
         wait_for(&machines, &format!("(waymark {command} || true) | grep -F '{incomplete}'")).await;
     }
+    let lag = machines.run("! waymark group lag --timeout 2s");
+    assert!(lag.contains("not all groups can be listed"), "{lag}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

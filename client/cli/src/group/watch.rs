@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use waymark_client_core::Admin;
 use waymark_client_core::internal::words::rfc3339;
+use waymark_client_core::{Admin, ErrorCode};
 
 use super::super::Context;
 use super::lag::{LagOutput, query_lag, summary};
@@ -64,14 +64,22 @@ pub(super) async fn run(
 async fn fetch_lag(admin: &Admin, group: Option<&str>) -> Result<Vec<LagOutput>, Failure> {
     let one = group.is_some();
     let lags = query_lag(admin, group.map(str::to_owned).into_iter().collect(), one).await?;
-    let mut all = Vec::new();
+    let (mut all, mut failures) = (Vec::new(), Vec::new());
     for (name, lag) in lags {
         match lag {
             Ok(lag) => all.push(lag),
             Err(error) if one => return Err(about(&name, &error)),
-            // When watching all groups, omit a group while its query fails.
-            Err(_) => {}
+            Err(error) if error.is(ErrorCode::GroupNotFound) => {}
+            Err(error) => failures.push(about(&name, &error)),
         }
+    }
+    let count = failures.len();
+    match failures.into_iter().next() {
+        Some(failure) if all.is_empty() => return Err(failure),
+        Some(failure) => {
+            print_note!("note: {count} of the groups could not be measured: {failure}")
+        }
+        None => {}
     }
     Ok(all)
 }

@@ -37,6 +37,20 @@ impl Api {
         }
     }
 
+    /// Returns a page for a response that has no way to say that groups are missing.
+    pub(super) async fn complete_page(
+        &self,
+        call: &CallContext,
+        request: &v1::ListGroupsRequest,
+    ) -> Result<v1::ListGroupsResponse, Failure> {
+        let (page, shards) = self.merged_page(call, request).await?;
+        if call.may_hop() && !shards.nodes_of_others(self).is_empty() {
+            let why = "not all groups can be listed, because a shard has no reachable leader";
+            return Err(refuse(FailureCode::NoLeader, why));
+        }
+        Ok(page)
+    }
+
     async fn merged_page(
         &self,
         call: &CallContext,

@@ -167,7 +167,7 @@ impl GroupService for Api {
         let (names, next_page_token) = if is_paged {
             let (page_size, page_token) = (request.page_size, request.page_token);
             let page = v1::ListGroupsRequest { page_size, page_token, ..Default::default() };
-            let listed = self.listed(&call, &page).await.map_err(self.refused(&call))?.into_inner();
+            let listed = self.complete_page(&call, &page).await.map_err(self.refused(&call))?;
             (listed.groups.into_iter().map(|row| row.group_id).collect(), listed.next_page_token)
         } else {
             bounded_groups(&request.group_ids)?;
