@@ -24,6 +24,8 @@ struct GroupServiceState {
     deletion: Option<wire::Failure>,
     /// The idle time that the last deletion demanded.
     min_idle_ms: Option<i64>,
+    /// The idle time in lists, which a node before 0.6.0 does not report.
+    idle_ms: Option<i64>,
     /// Refuses that many calls as if it were not ready.
     loading: u32,
     resets: Vec<wire::ResetOffsetsRequest>,
@@ -118,6 +120,7 @@ impl wire::group_service_server::GroupService for FakeGroupService {
         let page = service.groups.get(at).map(|group| wire::GroupSummary {
             group_id: group.group_id.clone(),
             state: group.state,
+            idle_ms: service.idle_ms,
             ..Default::default()
         });
         let more = at + 1 < service.groups.len();
@@ -445,6 +448,9 @@ async fn the_lag_of_a_group_that_is_named_twice_is_shown_twice() {
 #[tokio::test]
 async fn a_deletion_by_a_pattern_spares_groups_whose_idle_time_is_zero() {
     let fake = FakeGroupService::start(service());
+    fake.waymark("delete --match g").await;
+    assert_eq!(fake.service.lock().min_idle_ms, None, "an older node would not check it");
+    fake.service.lock().idle_ms = Some(0);
     fake.waymark("delete --match g").await;
     assert!(fake.service.lock().min_idle_ms >= Some(1));
 }

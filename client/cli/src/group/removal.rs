@@ -110,8 +110,9 @@ async fn delete_selected(
     let filter = GroupFilter { states: vec![GroupState::Empty], pattern: pattern.to_owned() };
     let (listings, details) = admin.list_groups_with_details(&filter).await?;
     let listed_at = Instant::now();
-    let mut failure = incomplete(&listings.silent_nodes, &details, idle_for.is_some());
-    let all = listings.groups.into_iter().zip(details);
+    let mut failure = incomplete(&listings.silent_nodes, &details);
+    // A coordinator that reports no idle time does not check it before a deletion either.
+    let all = listings.groups.into_iter().zip(details).filter(|(_, it)| it.idle.is_some());
     // A share group commits nothing, so its idle time does not show whether jobs are waiting in it.
     let (queues, idle): (Vec<_>, Vec<_>) = all
         .filter(|(_, details)| details.idle >= idle_for)
@@ -121,6 +122,7 @@ async fn delete_selected(
     }
     let (names, mut count): (Vec<String>, _) =
         (idle.into_iter().map(|(it, _)| it.group).collect(), 0);
+    let mut refused_count = 0;
     for part in names.chunks(DELETED_AT_ONCE) {
         // A group that has been idle for less than this was used after it was listed. One with
         // offsets in an open transaction has an idle time of zero.
@@ -138,9 +140,15 @@ async fn delete_selected(
                 Err(error) if error.is(ErrorCode::GroupNotEmpty) => {
                     print_note!("note: group {group:?} is in use again, so it stays");
                 }
-                Err(error) => drop(failure.get_or_insert_with(|| about(&group, &error))),
+                Err(error) => {
+                    refused_count += 1;
+                    failure.get_or_insert_with(|| about(&group, &error));
+                }
             }
         }
+    }
+    if refused_count > 1 {
+        print_note!("note: {refused_count} of the selected groups cannot be deleted");
     }
     if count == 0 && failure.is_none() {
         print_note!(
@@ -151,10 +159,10 @@ async fn delete_selected(
 }
 
 /// Returns the failure to end with if some groups could not be considered.
-fn incomplete(silent_nodes: &[i32], details: &[GroupDetails], needs_idle: bool) -> Option<Failure> {
+fn incomplete(silent_nodes: &[i32], details: &[GroupDetails]) -> Option<Failure> {
     let message = if !silent_nodes.is_empty() {
         missing_from("groups", silent_nodes)
-    } else if needs_idle && details.iter().any(|details| details.idle.is_none()) {
+    } else if details.iter().any(|details| details.idle.is_none()) {
         "some groups were passed over, because a node older than 0.6.0 reports no idle time"
             .to_owned()
     } else {
