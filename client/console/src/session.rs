@@ -13,8 +13,8 @@ use waymark_client::cli::reading::SchemaCache;
 use waymark_client::cli::{Exit, client_config};
 use waymark_client::oidc::LoginHeaders;
 use waymark_client::{
-    Admin, Client, ClusterLayout, GroupFilter, GroupLag, GroupListing, PartitionStatus,
-    SubjectListings, TopicListing,
+    Admin, Client, ClusterLayout, GroupDetails, GroupFilter, GroupLag, GroupListing, GroupType,
+    PartitionStatus, SubjectListings, TopicListing,
 };
 
 use crate::cache::Cached;
@@ -29,8 +29,8 @@ pub(crate) const CHANGE_TIME: Duration = Duration::from_secs(30);
 const LIST_TIME: Duration = Duration::from_millis(1_500);
 const TIME_PER_TOPIC: Duration = Duration::from_millis(1);
 const TIME_PER_GROUP: Duration = Duration::from_millis(5);
-/// The list of groups has the lag of so many: those with members, and then the most recently used.
-const MEASURED_GROUPS: usize = 1_000;
+/// The list has the lag of all groups with members and all share groups, and of so many others.
+pub(crate) const MEASURED_IDLE_GROUPS: usize = 1_000;
 const ITEMS_PER_CALL: usize = 1_000;
 
 /// A topic, with sums over its partitions.
@@ -74,6 +74,15 @@ pub(crate) struct ListedGroups {
     /// How many groups have no lag here because there are too many.
     pub(crate) unmeasured: usize,
     pub(crate) silent_nodes: Vec<i32>,
+}
+
+/// Returns the positions of all groups without an idle time, and of the least idle of the others.
+fn measured_groups(idle_times: &[Option<Duration>]) -> Vec<usize> {
+    let mut by_use: Vec<usize> = (0..idle_times.len()).collect();
+    by_use.sort_by_key(|position| idle_times[*position]);
+    let in_use = by_use.partition_point(|position| idle_times[*position].is_none());
+    by_use.truncate(in_use + MEASURED_IDLE_GROUPS);
+    by_use
 }
 
 /// The settings have a password, so this type has no `Debug`.
@@ -160,9 +169,9 @@ impl Session {
         let load = async || {
             let admin = self.reader().await?;
             let (listed, details) = admin.list_groups_with_details(&GroupFilter::default()).await?;
-            let mut by_use: Vec<usize> = (0..listed.groups.len()).collect();
-            by_use.sort_by_key(|index| details[*index].idle);
-            let unmeasured = by_use.split_off(by_use.len().min(MEASURED_GROUPS)).len();
+            let idle = |it: &GroupDetails| it.idle.filter(|_| it.group_type != GroupType::Share);
+            let by_use = measured_groups(&details.iter().map(idle).collect::<Vec<_>>());
+            let unmeasured = details.len() - by_use.len();
             let names: Vec<&String> = by_use.iter().map(|at| &listed.groups[*at].group).collect();
             let calls =
                 names.chunks(ITEMS_PER_CALL).map(|some| admin.group_lag(some.iter().copied()));
@@ -218,5 +227,18 @@ impl Session {
         self.layout.forget_expired();
         self.subjects.forget_expired();
         self.schemas.forget_expired();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_group_in_use_is_measured_beside_the_least_idle_ones() {
+        let idle = (0..1_500).rev().map(|seconds| Some(Duration::from_secs(seconds)));
+        let mut measured = measured_groups(&idle.chain([None; 1_200]).collect::<Vec<_>>());
+        measured.sort_unstable();
+        assert_eq!(measured, Vec::from_iter(500..2_700));
     }
 }

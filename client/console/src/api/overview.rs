@@ -9,7 +9,7 @@ use waymark_client::{GroupLag, Health, NodePhase};
 use super::table::TableQuery;
 use super::{ApiCall, groups, nodes, topics};
 use crate::response::{ApiError, ApiResult};
-use crate::session::{ListedGroups, ListedTopic, PartitionTotals};
+use crate::session::{ListedGroups, ListedTopic, MEASURED_IDLE_GROUPS, PartitionTotals};
 
 const MOST_PROBLEMS: usize = 20;
 const LONGEST_MESSAGE: usize = 1_500;
@@ -100,6 +100,11 @@ fn unmeasured_lag(listed: &ListedGroups) -> Option<Value> {
     let message = match listed.groups.iter().filter(|(_, lag)| is_unknown(lag.as_ref())).count() {
         0 if listed.silent_nodes.is_empty() => return None,
         0 => "not every node has listed its groups".to_owned(),
+        count if count == listed.unmeasured => format!(
+            "the console measures only {MEASURED_IDLE_GROUPS} groups without members, so problems \
+             of the {count} that have been idle longest are not shown. To find abandoned groups, \
+             run `waymark group delete --idle-for 7d --dry-run`"
+        ),
         count => format!("it could not be measured for {count} of the groups"),
     };
     Some(json!({ "message": message }))

@@ -61,7 +61,8 @@ export const SilentNodes = ({ nodes }) =>
 export function GroupTable({ topic }) {
   /** @type {import('../poll.js').Polled<GroupList>} */
   const polled = useTable('group/list', { topic }, '-lag_ms');
-  const empty = html`<${Empty} title=${topic ? 'No group reads this topic' : 'No consumer groups yet'}>
+  const noReaders = polled.data?.unmeasured ? 'No recently used group reads this topic' : 'No group reads this topic';
+  const empty = html`<${Empty} title=${topic ? noReaders : 'No consumer groups yet'}>
     A group begins with its first member, as in <code>waymark consume TOPIC --group NAME</code>.
   <//>`;
   const unmeasured = polled.data?.unmeasured ? html`<${Banner} tone="unknown">
