@@ -2,7 +2,9 @@
 //! at each start leave groups behind, and those must never take the series of a group in use.
 //!
 //! The *watched* groups have series for each partition: first those with members, then the others,
-//! the most recently used first. Any other group has one series, and is measured rarely.
+//! the most recently used first. Any other group has one series, and is measured rarely. Share
+//! groups and groups that hold back retention never count as idle for more than an hour, because
+//! their alerts matter most when their members are gone.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -11,7 +13,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use waymark_node_consensus::{Note, Shard};
-use waymark_node_state::groups::GroupSummary;
+use waymark_node_state::groups::{Group, GroupSummary};
 use waymark_node_state::{Catalog, ShardState};
 use waymark_proto::ids::{ShardId, TopicId};
 
@@ -130,7 +132,7 @@ pub(crate) async fn measure(core: &BrokerCore) {
             catalog.topics().map(|topic| (topic.id, topic.partition_shards.len())).collect()
         };
         let sizes: TopicSizes = core.catalog(sizes).unwrap_or_default();
-        let mut selection = select(&shards, &sizes).await;
+        let mut selection = select(core, &shards, &sizes).await;
         let watched = selection.watched();
         let mut due = due_of(core, &watched);
         if selection.coverage.unwatched_groups > 0 {
@@ -161,11 +163,25 @@ async fn measure_in_batches(core: &BrokerCore, due: Vec<DueGroup>, watched: &Wat
     }
 }
 
-async fn select(shards: &[Shard], sizes: &TopicSizes) -> WatchSelection {
+/// Returns the time of last use by which a group competes for series, Unix ms.
+fn claimed_use_ms(idle_since_ms: Option<i64>, is_awaited: bool, now_ms: i64) -> i64 {
+    let used_ms = idle_since_ms.unwrap_or(i64::MAX);
+    if is_awaited { used_ms.max(now_ms.saturating_sub(RECENT_MS)) } else { used_ms }
+}
+
+async fn select(core: &BrokerCore, shards: &[Shard], sizes: &TopicSizes) -> WatchSelection {
+    let holders = |catalog: &Catalog| {
+        catalog.topics().flat_map(|topic| topic.settings().hold_groups.clone()).collect()
+    };
+    let holders: BTreeSet<String> = core.catalog(holders).unwrap_or_default();
+    let now_ms = core.env.clock.now_ms();
     let mut selection = WatchSelection::default();
     for shard in shards {
         let offer = |state: &ShardState, name: &str, summary: &GroupSummary| {
-            let used_ms = summary.idle_since_ms().unwrap_or(i64::MAX);
+            let is_share =
+                summary.is_pinned && state.active_group(name).is_some_and(Group::is_share);
+            let is_awaited = is_share || holders.contains(name);
+            let used_ms = claimed_use_ms(summary.idle_since_ms(), is_awaited, now_ms);
             selection.offer(name, used_ms, partitions_of(state, name, summary, sizes));
             ControlFlow::Continue(())
         };
@@ -292,6 +308,14 @@ mod tests {
             unwatched_partitions: 36 * 48,
         };
         assert_eq!(selection.coverage, expected);
+    }
+
+    #[test]
+    fn a_queue_without_workers_comes_after_recent_groups_and_before_abandoned_ones() {
+        let now_ms = 100 * RECENT_MS;
+        let queue = claimed_use_ms(Some(0), true, now_ms);
+        assert!(queue < claimed_use_ms(Some(now_ms - 1_000), false, now_ms));
+        assert!(queue > claimed_use_ms(Some(now_ms - 2 * RECENT_MS), false, now_ms));
     }
 
     #[test]
