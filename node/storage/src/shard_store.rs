@@ -153,7 +153,7 @@ impl Store {
     ) -> Result<Self, StoreError> {
         let refused = |error: super::tables::TableError| StoreError::Io {
             path: "tables".to_owned(),
-            source: std::io::Error::other(error),
+            source: std::io::Error::other(error.0),
         };
         tables.clear().map_err(refused)?;
         let store = Self {

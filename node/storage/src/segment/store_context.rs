@@ -13,6 +13,7 @@ use waymark_node_config::StoreSection;
 
 use super::journal_bodies::WrittenLately;
 use super::references::LinkedFiles;
+use super::row_files::TableErrors;
 use super::write_back::ShortRuns;
 use crate::disk::{Disk, FileRange};
 use crate::shard_store::{StoreError, StoreStats};
@@ -80,6 +81,7 @@ pub(crate) struct StoreContext {
     pub(super) linked_reads: Semaphore,
     /// Has a permit for each of [`GROUP_READS`].
     pub(super) group_reads: Semaphore,
+    pub(super) table_errors: Mutex<TableErrors>,
     /// Whether references to journal files are active in the cluster and recorded on this disk.
     pub(crate) may_refer: AtomicBool,
     /// The same for packed rows.
@@ -106,6 +108,7 @@ impl StoreContext {
             linked,
             linked_reads: Semaphore::new(LINKED_READS),
             group_reads: Semaphore::new(GROUP_READS),
+            table_errors: Mutex::default(),
             may_refer: AtomicBool::new(false),
             may_pack_groups: AtomicBool::new(false),
             probe_failure: Mutex::new(None),

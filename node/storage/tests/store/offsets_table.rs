@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
@@ -251,6 +252,27 @@ fn tables_that_an_error_has_emptied_are_filled_again() {
         assert!(!replica.shard.has_unfilled_table());
         replica.tables.is_broken.store(true, Ordering::SeqCst);
         groups.fill(&replica, 0..1).await;
+        replica.shard.notice_emptied_table();
+        replica.fill_table().await;
+        assert_eq!(replica.tables.scan(KEY, &[]).unwrap().len(), 2 * 100);
+    });
+}
+
+#[test]
+fn tables_that_keep_failing_are_left_alone_for_a_while() {
+    simulated(async {
+        let (disk, mut groups) = (SimDisk::new(1), LoadedGroups::new());
+        let replica = OpenReplica::open(&disk).await.unwrap();
+        for _ in 0..10 {
+            replica.tables.is_broken.store(true, Ordering::SeqCst);
+            groups.fill(&replica, 0..100).await;
+            replica.shard.notice_emptied_table();
+        }
+        assert_eq!(replica.tables.generation(), 2);
+        assert_eq!(replica.state().await.unwrap(), groups.expected());
+
+        replica.tables.is_broken.store(false, Ordering::SeqCst);
+        tokio::time::sleep(Duration::from_secs(61)).await;
         replica.shard.notice_emptied_table();
         replica.fill_table().await;
         assert_eq!(replica.tables.scan(KEY, &[]).unwrap().len(), 2 * 100);

@@ -24,7 +24,8 @@ impl ReplicaStore {
 
     /// Lets [`Self::fill_table`] begin again if an error has emptied the tables.
     pub fn notice_emptied_table(&self) {
-        if self.known().table_generation != self.context.tables.generation() {
+        let is_paused = self.context.table_errors.lock().is_paused();
+        if !is_paused && self.known().table_generation != self.context.tables.generation() {
             self.begin_to_fill(&self.group_rows());
         }
     }

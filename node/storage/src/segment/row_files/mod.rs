@@ -26,6 +26,7 @@ mod table;
 
 pub(super) use format::{RowFile, decode as rows_in_frame};
 pub(super) use merge::MergedRows;
+pub(super) use table::TableErrors;
 use waymark_proto::stored::StoredRow;
 
 use super::folders::partition_of;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use tokio::time::{Duration, timeout};
+use tokio::time::{Duration, Instant, timeout};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_state::rows::{PackedKey, RowChecksum, content_prefix, read_summary};
@@ -18,6 +18,36 @@ use crate::tables::{Rows, TableEngine, TableError};
 
 /// No call of a working engine takes this long.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// Tables that fail again soon after they were recreated are left alone for this long.
+const ERROR_PAUSE: Duration = Duration::from_secs(60);
+
+/// Keeps a lasting failure of the engine from flooding the log and recreating the tables in a loop.
+#[derive(Debug, Default)]
+pub(crate) struct TableErrors {
+    /// The generation of the tables that failed last, and when.
+    last: Option<(u64, Instant)>,
+    paused_until: Option<Instant>,
+}
+
+impl TableErrors {
+    pub(super) fn is_paused(&self) -> bool {
+        self.paused_until.is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Returns `false` if another call has already met this failure.
+    fn record(&mut self, generation: u64) -> bool {
+        let now = Instant::now();
+        if self.last.is_some_and(|(failed, _)| generation <= failed) {
+            return false;
+        }
+        // The window is longer than the pause, so a failure right after one begins the next.
+        if self.last.is_some_and(|(_, at)| now < at + 2 * ERROR_PAUSE) {
+            self.paused_until = Some(now + ERROR_PAUSE);
+        }
+        self.last = Some((generation, now));
+        true
+    }
+}
 
 impl StoreContext {
     /// Calls the engine where it may block. After an error, the tables are recreated empty, because
@@ -26,6 +56,9 @@ impl StoreContext {
         &self,
         work: impl FnOnce(&dyn TableEngine) -> Result<T, TableError> + Send + 'static,
     ) -> Option<T> {
+        if self.table_errors.lock().is_paused() {
+            return None;
+        }
         let (tables, generation) = (Arc::clone(&self.tables), self.tables.generation());
         // sled panics on some kinds of corruption, and hangs after some I/O errors.
         let attempt = move || catch_unwind(AssertUnwindSafe(|| work(&*tables)));
@@ -35,6 +68,9 @@ impl StoreContext {
             Ok(Err(_)) => TableError("the engine has panicked".to_owned()),
             Err(_) => TableError(format!("the engine has not responded within {PATIENCE:?}")),
         };
+        if !self.table_errors.lock().record(generation) {
+            return None;
+        }
         tracing::warn!(
             %error,
             "the tables cannot be used, so they are emptied and groups are read from the checkpoints"
