@@ -17,11 +17,12 @@ mod flush_thread;
 #[cfg(target_os = "linux")]
 mod linux;
 mod read_buffers;
+mod removed_files;
 mod system;
 mod zero_ahead;
 
 use file::{Volume, blocking, open_file, open_inline, open_options, write_vectored};
-
+use removed_files::RemovedFiles;
 use system::{Portable, System};
 
 #[cfg(target_os = "linux")]
@@ -39,6 +40,7 @@ pub struct RealDisk {
     /// The lock is released when the last handle is dropped.
     lock: Arc<File>,
     volume: Volume,
+    removed: RemovedFiles,
 }
 
 impl RealDisk {
@@ -73,7 +75,12 @@ impl RealDisk {
             return Err(io::ErrorKind::ResourceBusy.into());
         }
         let volume = Volume::of(&lock, NATIVE)?;
-        Ok(Self { root: Arc::new(root.to_owned()), lock: Arc::new(lock), volume })
+        Ok(Self::new(root.to_owned(), lock, volume))
+    }
+
+    fn new(root: PathBuf, lock: File, volume: Volume) -> Self {
+        let removed = RemovedFiles::default();
+        Self { root: Arc::new(root), lock: Arc::new(lock), volume, removed }
     }
 
     fn open_on(root: PathBuf, system: &'static dyn System) -> io::Result<Self> {
@@ -88,7 +95,7 @@ impl RealDisk {
         match lock.try_lock() {
             Ok(()) => {
                 let volume = Volume::of(&lock, system)?;
-                Ok(Self { root: Arc::new(root), lock: Arc::new(lock), volume })
+                Ok(Self::new(root, lock, volume))
             }
             Err(TryLockError::WouldBlock) => Err(io::Error::new(
                 io::ErrorKind::ResourceBusy,
@@ -191,15 +198,13 @@ impl Disk for RealDisk {
     }
 
     async fn remove(&self, path: &str) -> io::Result<()> {
-        self.at(path, |path| std::fs::remove_file(path)).await
+        let removed = self.removed.clone();
+        self.at(path, move |path| removed.remove(path)).await
     }
 
     async fn remove_dir(&self, dir: &str) -> io::Result<()> {
-        let remove = |dir: &Path| match std::fs::remove_dir_all(dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            result => result,
-        };
-        self.at(dir, remove).await
+        let removed = self.removed.clone();
+        self.at(dir, move |dir| removed.remove_dir(dir)).await
     }
 
     async fn sync_dir(&self, dir: &str) -> io::Result<()> {
