@@ -150,25 +150,25 @@ impl SubscriberStream {
             let fetches = self.drain.is_none() && !self.has_discarded;
             let wake_at = self.next_due(out, backoff_end);
             tokio::select! {
-                            biased;
-                            Some(answer) = self.member.answer() => {
-                                self.member.note_answer(answer, &mut self.assigned)?;
-                                self.member.epoch.inspect(|_| out.note_joined());
-                            }
-                            drain = &mut draining, if self.drain.is_none() => {
-                                self.assigned.reader.discard();
-                                self.assigned.recall_all();
-            self.drain = Some(drain);
-                            }
-                            request = requests.message() => match request.map_err(|status| unread(&status))? {
-                                Some(request) => self.note_request(&request)?,
-                                None => return Ok(()),
-                            },
-                            () = out.until_broken() => return Ok(()),
-                            () = out.until_room(), if sends => self.send(out).await?,
-                            fetched = self.assigned.reader.fetch(), if fetches => fetched?,
-                            () = sleep_until(wake_at) => self.give_way(),
-                        }
+                biased;
+                Some(answer) = self.member.answer() => {
+                    self.member.note_answer(answer, &mut self.assigned)?;
+                    self.member.epoch.inspect(|_| out.note_joined());
+                }
+                drain = &mut draining, if self.drain.is_none() => {
+                    self.assigned.reader.discard();
+                    self.assigned.recall_all();
+                    self.drain = Some(drain);
+                }
+                request = requests.message() => match request.map_err(|status| unread(&status))? {
+                    Some(request) => self.note_request(&request)?,
+                    None => return Ok(()),
+                },
+                () = out.until_broken() => return Ok(()),
+                () = out.until_room(), if sends => self.send(out).await?,
+                fetched = self.assigned.reader.fetch(), if fetches => fetched?,
+                () = sleep_until(wake_at) => self.give_way(),
+            }
         }
     }
 
