@@ -27,6 +27,8 @@ const PROPOSAL_TIME: Duration = Duration::from_secs(5);
 /// empty mount points then find each other's replicas missing, and none of them is admitted.
 const EMPTY_DISK_PAUSE: Duration = Duration::from_secs(2);
 const LOGGED_AGAIN: Duration = Duration::from_secs(30);
+const CATALOG_UNAVAILABLE: &str = "this node cannot reach a leader of the catalog that has a \
+    quorum. Run `waymark cluster health` against another node to see which nodes are missing";
 
 /// Says why a removed node does not serve, and what to do.
 pub(crate) fn removal(node: NodeId) -> String {
@@ -142,6 +144,10 @@ async fn ask(context: &NodeContext) -> Result<u32, String> {
     let asked = context.leaders.propose_encoded(ShardId::CATALOG, encoded, deadline).await;
     let reason = |error| match error {
         ProposeError::OutcomeUnknown(OutcomeLost::Forwarded(reason)) => reason,
+        // The last of several attempts may have gone to any node, even to this one.
+        ProposeError::NotHere(_) | ProposeError::NotLeader { .. } | ProposeError::NoQuorum(_) => {
+            CATALOG_UNAVAILABLE.to_owned()
+        }
         error => error.to_string(),
     };
     match asked.map_err(reason)?.reply {
