@@ -22,7 +22,12 @@ SETTINGS
     (java_of kafka-server kafka.tools.StorageTool format -t 4L6g3nShT-eMCtK--X86sw -c "$source_folder/settings") > /dev/null
     # No job of this shell, because `stop` waits for those.
     kafka_pid=$(java_of kafka-server kafka.Kafka "$source_folder/settings" > "$source_folder/log" 2>&1 & echo $!)
-    trap 'kill -9 $kafka_pid; stop; rm -rf "$source_folder"' EXIT
+    trap 'stop_kafka; stop' EXIT
+}
+
+stop_kafka() {
+    kill -9 "$kafka_pid"
+    rm -rf "$source_folder"
 }
 
 # at_kafka TOPIC PARTITIONS
@@ -117,4 +122,7 @@ mirror() {
         $measure
         stop
     done
+    # Later parts must not share the cores with Kafka.
+    trap stop EXIT
+    stop_kafka
 }
