@@ -255,9 +255,12 @@ impl ReplicaStore {
 
     /// Marks a partition as closed, so that its files are removed after the next checkpoint.
     pub fn close_partition(&self, at: TopicPartition) {
-        if let Some(partition) = self.known().partitions.get_mut(&at) {
+        let mut known = self.known();
+        if let Some(partition) = known.partitions.get_mut(&at) {
             partition.closed = true;
         }
+        // Nobody reads these segments any more, and peers may have removed theirs.
+        known.damaged.retain(|key, _| key.at != at);
     }
 
     /// The partition's segments, oldest first.

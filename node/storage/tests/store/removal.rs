@@ -156,6 +156,22 @@ fn a_file_that_is_missing_while_its_topic_exists_is_damage_and_is_repaired() {
 }
 
 #[test]
+fn damage_is_forgotten_when_its_topic_is_deleted() {
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let (_store, shard) = open_with(&disk, forgetful()).await.unwrap();
+        let mut logs = Logs::default();
+        fill(&shard, &mut logs, 0, 0..8);
+        shard.write_checkpoint(logs.cut(1)).await.unwrap();
+        lose_the_first(&disk, segments(&disk)).await;
+        logs.check(&shard).await.unwrap_err();
+        assert_eq!(shard.damaged().len(), 1);
+        logs.apply(&shard, Op::Delete { number: 0 });
+        assert_eq!(shard.damaged(), []);
+    });
+}
+
+#[test]
 fn a_file_that_goes_after_it_was_pulled_is_pulled_again() {
     simulated(async {
         let (_source_store, source) = open(&SimDisk::new(1)).await.unwrap();
