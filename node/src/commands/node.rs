@@ -251,6 +251,7 @@ fn no_disk(config: &Config, error: &io::Error) -> NodeFailure {
 pub(super) fn environment(config: &Config) -> Result<Env, NodeFailure> {
     let open = if config.store.portable_io { RealDisk::open_portable } else { RealDisk::open };
     let disk = open(&config.node.data).map_err(|error| no_disk(config, &error))?;
+    let disk = disk.freeing_gradually(config.store.min_free_bytes.0);
     let tables = SledTables::in_folder(PathBuf::from(&config.node.data).join("tables"));
     Ok(Env {
         clock: Arc::new(SystemClock),

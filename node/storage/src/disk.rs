@@ -135,6 +135,10 @@ pub trait Disk: Send + Sync + Debug + 'static {
     async fn remove(&self, path: &str) -> io::Result<()>;
     /// Removes a folder recursively. A missing folder is not an error.
     async fn remove_dir(&self, dir: &str) -> io::Result<()>;
+    /// Frees the removed files that this disk has kept in order to free them gradually.
+    async fn free_removed(&self) -> io::Result<()> {
+        Ok(())
+    }
     /// Makes the names in a folder durable.
     async fn sync_dir(&self, dir: &str) -> io::Result<()>;
     /// Makes all bytes and names written so far durable: cheaper than many single syncs.

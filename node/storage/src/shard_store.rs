@@ -209,7 +209,8 @@ impl Store {
         self.context.remove_replica(key).await
     }
     /// Overwrites every byte that no segment refers to, in the journal files that only segments
-    /// hold (S24). A power cut meanwhile may damage batches next to those bytes.
+    /// hold, and frees the files that were removed (S24). A power cut meanwhile may damage batches
+    /// next to those bytes.
     ///
     /// # Errors
     /// If a file cannot be cleared yet.
@@ -217,7 +218,9 @@ impl Store {
     pub async fn erase_unreferenced(&self) -> Result<(), StoreError> {
         let replicas = self.replicas.alive();
         self.eraser.lock().await.erase(&replicas).await?;
-        self.context.check_all_links(&replicas).await
+        self.context.check_all_links(&replicas).await?;
+        let freed = self.context.disk.free_removed().await;
+        freed.map_err(|source| StoreError::Io { path: ".".to_owned(), source })
     }
     /// Allows references to journal files and packed rows once they are `active` in the cluster and
     /// `recorded` in this disk's identity, so that an older program refuses the disk instead of

@@ -1,6 +1,7 @@
 //! `topic erase` leaves no value of a key in any file, and says so only when every node has.
 
 use std::fs;
+use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
@@ -10,8 +11,17 @@ use crate::commands::waymark;
 pub(crate) const SECRET: &str = "born 1970-03-14";
 
 pub(crate) fn files_with_the_secret(cluster: &Cluster, node: u32) -> Vec<String> {
+    with_the_secret(cluster.files(node, "").into_iter().map(|(path, _)| path))
+}
+
+/// A node may hold a file open that has no name any more.
+fn open_files_with_the_secret(cluster: &Cluster, node: u32) -> Vec<String> {
+    let handles = fs::read_dir(format!("/proc/{}/fd", cluster.pid(node))).unwrap();
+    with_the_secret(handles.flatten().map(|handle| handle.path()).filter(|path| path.is_file()))
+}
+
+fn with_the_secret(files: impl Iterator<Item = PathBuf>) -> Vec<String> {
     let has_it = |bytes: Vec<u8>| bytes.windows(SECRET.len()).any(|it| it == SECRET.as_bytes());
-    let files = cluster.files(node, "").into_iter().map(|(path, _)| path);
     files
         .filter(|path| fs::read(path).is_ok_and(has_it))
         .map(|it| it.display().to_string())
@@ -47,6 +57,7 @@ async fn an_erased_key_has_no_value_in_any_file_once_every_node_has_confirmed() 
     assert_eq!((&done["confirmed"], &done["pending"]), (&json!(true), &json!([])));
     assert_eq!(done["tombstones"].as_array().map(Vec::len), Some(1));
     for node in cluster.nodes() {
+        assert_eq!(open_files_with_the_secret(&cluster, node), [""; 0]);
         assert_eq!(files_with_the_secret(&cluster, node), [""; 0]);
     }
     assert!(cluster.run("consume people -e").lines().any(|value| value == "2"), "bob stays");

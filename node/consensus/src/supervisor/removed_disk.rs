@@ -20,6 +20,7 @@ pub(super) async fn purge(context: &NodeContext) -> Result<(), String> {
     }
     let discarded = context.parts.journal.discard_used_files().await;
     discarded.map_err(|error| failed(format!("{error}: repair or empty its disk")))?;
+    context.parts.env.disk.free_removed().await.map_err(|error| failed(error.to_string()))?;
     tracing::info!(node = %context.node, "this removed node has no records left on its disk");
     Ok(())
 }

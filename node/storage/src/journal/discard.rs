@@ -36,7 +36,7 @@ impl Discard {
     }
 
     /// Ends the discard, once recovery needs none of its files.
-    pub(super) async fn end(&mut self, pool: &FilePool, oldest_live: u64) {
+    pub(super) async fn end(&mut self, pool: &mut FilePool, oldest_live: u64) {
         if oldest_live >= self.below {
             for waiting in self.waiting.drain(..) {
                 // The caller may have been cancelled.

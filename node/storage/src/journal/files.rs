@@ -302,7 +302,9 @@ impl FilePool {
     }
 
     /// Removes the retired files durably. The chain must have none of them.
-    pub(super) async fn remove_retired(&self) -> Result<(), JournalError> {
+    pub(super) async fn remove_retired(&mut self) -> Result<(), JournalError> {
+        // Its handles would keep erased records readable.
+        self.stop_shrinker().await;
         let removed = async {
             for slot in slots(self.disk.as_ref()).await? {
                 if slot < self.retired_below {
@@ -317,7 +319,11 @@ impl FilePool {
     /// Cancels file preparation and releases the disk.
     pub(super) async fn close(mut self) {
         self.cancel_preparation().await;
-        if let Some(shrinker) = self.shrinker {
+        self.stop_shrinker().await;
+    }
+
+    async fn stop_shrinker(&mut self) {
+        if let Some(shrinker) = self.shrinker.take() {
             shrinker.close().await;
         }
     }

@@ -137,7 +137,7 @@ impl Flusher {
                 tracing::error!(%error, "a journal flush has failed");
                 break (Err(error.to_string()), batch.done);
             }
-            self.discard.end(&self.pool, self.stamp.oldest_live).await;
+            self.discard.end(&mut self.pool, self.stamp.oldest_live).await;
         };
         let shared = Arc::clone(&self.shared);
         // Release the disk first: a caller that waits for the shutdown may reopen it.

@@ -101,6 +101,7 @@ fn known_of(kind: FsWord, release: &str) -> FileSystem {
         syncs_all: version >= SYNCFS_TELLS && [EXT4, XFS, BTRFS, F2FS, TMPFS].contains(&kind),
         holes_free_space: [EXT4, XFS, F2FS, TMPFS].contains(&kind),
         opens_cached: version >= RESOLVES_CACHED && [EXT4, XFS, BTRFS, F2FS, TMPFS].contains(&kind),
+        unlinks_open_files: [EXT4, XFS, BTRFS, ZFS, F2FS, TMPFS].contains(&kind),
     }
 }
 

@@ -78,6 +78,16 @@ impl RealDisk {
         Ok(Self::new(root.to_owned(), lock, volume))
     }
 
+    /// Frees large removed files over several seconds, so that other writes are not delayed, as
+    /// long as much more than `reserve_bytes` is free. Only known local file systems do that.
+    #[must_use]
+    pub fn freeing_gradually(mut self, reserve_bytes: u64) -> Self {
+        if self.volume.file_system.unlinks_open_files {
+            self.removed = RemovedFiles::freed_gradually(reserve_bytes);
+        }
+        self
+    }
+
     fn new(root: PathBuf, lock: File, volume: Volume) -> Self {
         let removed = RemovedFiles::default();
         Self { root: Arc::new(root), lock: Arc::new(lock), volume, removed }
@@ -205,6 +215,10 @@ impl Disk for RealDisk {
     async fn remove_dir(&self, dir: &str) -> io::Result<()> {
         let removed = self.removed.clone();
         self.at(dir, move |dir| removed.remove_dir(dir)).await
+    }
+
+    async fn free_removed(&self) -> io::Result<()> {
+        self.removed.free_all().await
     }
 
     async fn sync_dir(&self, dir: &str) -> io::Result<()> {

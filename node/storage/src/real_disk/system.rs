@@ -23,6 +23,9 @@ pub(super) struct FileSystem {
     pub(super) holes_free_space: bool,
     /// [`System::open_cached`] exists, and asks no server.
     pub(super) opens_cached: bool,
+    /// A file that is removed while it is open loses its name. NFS and FUSE rename it instead, so
+    /// its folder cannot be removed.
+    pub(super) unlinks_open_files: bool,
 }
 
 /// An operating system's calls for files.
