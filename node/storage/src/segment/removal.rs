@@ -42,6 +42,16 @@ impl ReplicaFiles {
 }
 
 impl ReplicaStore {
+    /// Marks a partition as closed, so that its files are removed after the next checkpoint.
+    pub fn close_partition(&self, at: TopicPartition) {
+        let mut known = self.known();
+        if let Some(partition) = known.partitions.get_mut(&at) {
+            partition.closed = true;
+        }
+        // Nobody reads these segments any more, and peers may have removed theirs.
+        known.damaged.retain(|key, _| key.at != at);
+    }
+
     /// Drops the segments that the newest checkpoint, of the cut at `index`, does not list. Removes
     /// their files unless a pull holds them (S7).
     pub(super) async fn retire(&self, extents: &Extents, index: u64) {

@@ -253,16 +253,6 @@ impl ReplicaStore {
         }
     }
 
-    /// Marks a partition as closed, so that its files are removed after the next checkpoint.
-    pub fn close_partition(&self, at: TopicPartition) {
-        let mut known = self.known();
-        if let Some(partition) = known.partitions.get_mut(&at) {
-            partition.closed = true;
-        }
-        // Nobody reads these segments any more, and peers may have removed theirs.
-        known.damaged.retain(|key, _| key.at != at);
-    }
-
     /// The partition's segments, oldest first.
     #[must_use]
     pub fn segments(&self, at: TopicPartition) -> Vec<SegmentInfo> {
