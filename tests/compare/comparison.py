@@ -65,6 +65,8 @@ class Comparison:
                 break
             cluster = self.prepare(system)
             for row in cold:
+                if row.rehearse and index == 0:
+                    row.rehearse(cluster, self.secs)
                 figures = self.measure(row, cluster, f"warm-up {index + 1}, {system}")
                 history[row].append({name: figures[name] for name in row.steady})
                 self.results.add(WARM_UP, history[row][-1])

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from statistics import harmonic_mean, mean
 from uuid import uuid4
 
@@ -13,8 +14,10 @@ from .processes import PATIENCE, Command, Failure, last_lines, processor_seconds
 VALUE_BYTES = 1024
 # Loads that end after a number of records get so many for each second of --secs.
 PERF_TEST_RECORDS, READ_RECORDS, RESTART_RECORDS = 60_000, 200_000, 400_000
-# Reading takes about a second, which is too short for one figure.
-READ_PASSES = 3
+# Reading the topic takes one to three seconds, which is too short for one figure.
+READ_PASSES, CONSUMER_PERF_TEST_PASSES = 8, 3
+# Kafka's reads keep getting cheaper for so many passes, but too slowly for two consecutive rounds to disagree.
+REHEARSED_READ_PASSES = 60
 
 
 @dataclass(frozen=True)
@@ -31,6 +34,8 @@ class Row:
     library: str | None = None
     # Whether the row leaves behind what would burden the next turn. Then Kafka, too, gets a new cluster for each turn.
     needs_new_cluster: bool = False
+    # A load that Kafka runs once, before the first round of the row's warm-up.
+    rehearse: Callable[[Cluster, float], object] | None = None
 
 
 def saturate(cluster: Cluster, secs: float, **options: object) -> Figures:
@@ -98,23 +103,23 @@ def prepare_reading(cluster: Cluster, secs: float) -> int:
     return records
 
 
-def read(cluster: Cluster, secs: float) -> Figures:
+def read(cluster: Cluster, secs: float, passes: int = READ_PASSES) -> Figures:
     prepare_reading(cluster, secs)
-    passes = [cluster.drive("read", 20, topic="bulk") for _ in range(READ_PASSES)]
+    results = [cluster.drive("read", 20, topic="bulk") for _ in range(passes)]
     return {
-        "read": harmonic_mean(result["mb_per_second"] for result in passes),
-        "read-cpu": mean(result["cpu_seconds_per_gb"] for result in passes),
+        "read": harmonic_mean(result["mb_per_second"] for result in results),
+        "read-cpu": mean(result["cpu_seconds_per_gb"] for result in results),
     }
 
 
 def consumer_perf_test(cluster: Cluster, secs: float) -> Figures:
     # The same number for all systems, because the tool's JVM gets faster as it runs.
     records = prepare_reading(cluster, secs)
-    load = ["--topic", "bulk", "--num-records", records, "--group", f"perf-{uuid4()}"]
+    load = ["--topic", "bulk", "--num-records", records]
     # A new Kafka may take longer for its first group than the tool waits by default.
-    load += ["--timeout", 60_000]
-    output = run(tool_command(cluster, "ConsumerPerformance", *load), secs + PATIENCE)
-    return {"consumer-perf-test": consumer_rate(output, records)}
+    command = tool_command(cluster, "ConsumerPerformance", *load, "--timeout", 60_000)
+    outputs = [run([*command, "--group", f"perf-{uuid4()}"], secs + PATIENCE) for _ in range(CONSUMER_PERF_TEST_PASSES)]
+    return {"consumer-perf-test": harmonic_mean(consumer_rate(output, records) for output in outputs)}
 
 
 def fleet(cluster: Cluster, secs: float) -> Figures:
@@ -188,7 +193,7 @@ STAGES = (
     (
         Row("perf-test", perf_test, ("perf-test",), library="kafka-tools"),
         Row("max", throughput, ("throughput-12",)),
-        Row("read", read, ("read",)),
+        Row("read", read, ("read",), rehearse=partial(read, passes=REHEARSED_READ_PASSES)),
         Row("consumer-perf-test", consumer_perf_test, ("consumer-perf-test",), library="kafka-tools"),
         Row("fleet", fleet, ("fleet-cores",)),
         Row("memory", memory),

@@ -45,6 +45,15 @@ class ComparisonTest(unittest.TestCase):
         run = self.run_counting([10, 50, 1, 2, 3, 4], most_warm_ups=2)
         self.assertEqual(run.warm_ups, ["`row` 2 (no two agreed)"])
 
+    def test_only_kafka_rehearses_a_row_and_only_before_its_first_round(self) -> None:
+        kafka, calls = Mock(), Mock()
+        calls.measure.return_value = {"read": 1}
+        run = Comparison({"waymark": Mock(), "kafka-default": kafka}, Results(self.file), 1, 5, most_warm_ups=6)
+        with patch.object(comparison, "settle"), redirect_stderr(io.StringIO()):
+            run.run_stage([Row("row", calls.measure, ("read",), rehearse=calls.rehearse)])
+        self.assertEqual([name for name, *_ in calls.mock_calls], ["rehearse", *4 * ["measure"]])
+        calls.rehearse.assert_called_once_with(kafka, 5)
+
     def test_a_run_replaces_only_its_own_measures(self) -> None:
         self.file.write_text("measure,system,round 1,round 2\nread,before,1,2\nother,waymark,333488,4\n")
         Results(self.file).add("waymark", {"read": 5.12345})
