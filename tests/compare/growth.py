@@ -13,8 +13,9 @@ TOPIC = "growing"
 READERS = 2
 # Retention keeps so much of each partition, which bounds what the moves copy.
 RETAINED_BYTES = 128 << 20
-# The load before the growth lasts so many times --secs. By default, that fills the partitions.
-CALM_FACTOR = 6
+# The load before the growth lasts so many times --secs, after a warm-up. By default, the nodes are already freeing the
+# space of deleted segments when the warm-up ends, so that the growth is the only difference between the two periods.
+WARM_UP_FACTOR, CALM_FACTOR = 10, 6
 MOST_MINUTES = 15
 
 
@@ -24,7 +25,8 @@ def grow(cluster: Cluster, secs: float) -> Figures:
     cluster.discard()
     cluster.settings = SETTINGS
     cluster.prepare()
-    options = {"topic": TOPIC, "secs": CALM_FACTOR * secs, "warm_up": "5s", "linger": "5ms", "readers": READERS}
+    options = {"topic": TOPIC, "linger": "5ms", "readers": READERS}
+    options |= {"secs": CALM_FACTOR * secs, "warm_up": f"{WARM_UP_FACTOR * secs}s"}
     options |= {"rate": round(mb_per_second * 1e6 / VALUE_BYTES), "retention_bytes": RETAINED_BYTES}
     load = Load(cluster.driver_command("follow", options), cluster.folder)
     began = time.monotonic()
