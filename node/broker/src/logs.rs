@@ -238,8 +238,9 @@ pub trait RecordLogs: Send + Sync + Debug + 'static {
     /// reserves nothing: the next append may be refused too.
     async fn until_room(&self, bytes: usize);
 
-    /// Waits, after an append was refused for want of a leader, until a planned move has ended.
-    /// Returns whether there was one: the next append is then accepted, or learns the new leader.
+    /// Waits, after an append was refused for want of a leader, until a planned move of the
+    /// leadership or of the partition has ended. Returns whether there was one: the next append is
+    /// then accepted, or learns the new leader.
     async fn until_moved(&self, _at: TopicPartition) -> bool {
         false
     }

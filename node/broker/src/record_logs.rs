@@ -36,6 +36,12 @@ impl RecordLogs for Broker {
     }
 
     async fn until_moved(&self, at: TopicPartition) -> bool {
+        if self.core.leads_across_switch(at) {
+            return false;
+        }
+        if self.core.learn_of_arrival(at).await || self.core.until_switched(at).await.is_some() {
+            return true;
+        }
         let Ok(shard) = self.core.shard_of(at) else { return false };
         self.core.until_moved(shard).await
     }

@@ -249,15 +249,16 @@ impl KafkaService {
         self.append_when_room(append).await.map_err(|failure| failed(index, &failure, version))
     }
 
-    /// Waits for room until the deadline, and for the end of one planned move of the leadership.
-    /// The connection reads no request meanwhile, so no later batch overtakes this one.
+    /// Waits for room until the deadline, and for the end of one planned move of the leadership or
+    /// of the partition. The connection reads no request meanwhile, so no later batch overtakes
+    /// this one.
     async fn append_when_room(&self, append: Append) -> Result<Appending> {
         let logs = self.logs();
         let mut has_moved = false;
         loop {
             let overloaded = match logs.append(append.clone()) {
                 Err(failure) if failure.code == FailureCode::Overloaded => failure,
-                Err(failure) if failure.code == FailureCode::NoLeader && !has_moved => {
+                Err(failure) if lacks_leader_hint(&failure) && !has_moved => {
                     has_moved =
                         timeout_at(append.deadline, logs.until_moved(append.at)).await == Ok(true);
                     if has_moved {
@@ -290,6 +291,16 @@ impl KafkaService {
                 .with_rack(rack.filter(|rack| !rack.is_empty()).map(StrBytes::from_string))
         });
         endpoint.collect()
+    }
+}
+
+/// Returns whether a client would need another leader, but could not learn it from this failure.
+/// Clients ignore a hint whose epoch is not newer than their own.
+fn lacks_leader_hint(failure: &Failure) -> bool {
+    match failure.code {
+        FailureCode::NoLeader => true,
+        FailureCode::NotLeader => failure.leader.as_ref().is_none_or(|hint| hint.leader_epoch == 0),
+        _ => false,
     }
 }
 

@@ -1,7 +1,10 @@
-//! Producers and consumers whose partition's leader hands over (S13).
+//! Producers and consumers whose partition's leader hands over (S13), or whose partition moves to
+//! another shard (S39).
 
 use std::time::Duration;
 
+use futures::future::join_all;
+use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use tokio::time::sleep;
 use waymark_harness::deterministic_libc;
@@ -9,12 +12,12 @@ use waymark_proto::v1::ChangeClusterRequest;
 use waymark_proto::v1::node_service_client::NodeServiceClient;
 
 use crate::own_cluster::OwnCluster;
+use crate::reassignments::{TOPIC, reassign};
 use crate::requester::{
     NOT_LEADER, Requester, Sequenced, WITHOUT_SEQUENCE, batch, fetch, from_offset, produce,
 };
 
 const SEED: u64 = 1;
-const TOPIC: &str = "moving";
 const OUT_OF_ORDER: i16 = 45;
 
 async fn send(client: &mut Requester, node: u32, by: Sequenced) -> PartitionProduceResponse {
@@ -82,6 +85,73 @@ fn refusals_name_the_new_leader_and_a_batch_that_overtakes_there_is_sent_again()
                     assert_eq!(told.error_code, code, "sequence {sequence}");
                 }
             }
+        });
+    });
+}
+
+/// Requests metadata until it has a newer epoch, and returns that leader and epoch.
+async fn describe_until_moved(mut client: Requester, node: u32, epoch: i32) -> (i32, i32) {
+    loop {
+        let partition = client.described_by(node, TOPIC).await.partitions.remove(0);
+        assert_eq!(partition.error_code, 0, "node {node} reports no leader");
+        if partition.leader_epoch > epoch {
+            return (partition.leader_id.0, partition.leader_epoch);
+        }
+    }
+}
+
+#[test]
+fn clients_learn_the_new_leader_from_their_first_response_after_a_partition_has_moved() {
+    // The old leader has a replica in the new shard only if that has two.
+    for (seed, replicas) in (1..=3).flat_map(|seed| [(seed, 1), (seed, 2)]) {
+        deterministic_libc::run(seed, move || {
+            OwnCluster::start(seed).ask(async move |mut client| {
+                client.create_topic(TOPIC, 1, &[]).await;
+                sleep(Duration::from_secs(5)).await;
+                let (old, epoch) = client.leader(TOPIC, 0).await;
+                let new = old % 3 + 1;
+                let wanted = [new, old].map(|node| BrokerId(node.cast_signed()));
+                let mut operator = client.another();
+                let ((), of_writer, of_reader, described) = futures::join!(
+                    reassign(&mut operator, &wanted[..replicas]),
+                    write_across_move(client.another(), old),
+                    read_until_refused(client.another(), old),
+                    join_all((1..=3).map(|node| describe_until_moved(
+                        client.another(),
+                        node,
+                        epoch
+                    ))),
+                );
+                let (_, new_epoch) = client.leader(TOPIC, 0).await;
+                let expected = (new.cast_signed(), new_epoch);
+                assert_eq!([of_writer, of_reader], [expected; 2], "seed {seed}");
+                assert_eq!(described, [expected; 3], "seed {seed}");
+            });
+        });
+    }
+}
+
+#[test]
+fn a_leader_that_keeps_a_moving_partition_refuses_at_once_and_refers_to_itself() {
+    deterministic_libc::run(SEED, || {
+        OwnCluster::start(SEED).ask(async move |mut client| {
+            client.create_topic(TOPIC, 1, &[]).await;
+            sleep(Duration::from_secs(5)).await;
+            let (leader, _) = client.leader(TOPIC, 0).await;
+            let wanted = [BrokerId(leader.cast_signed())];
+            let mut operator = client.another();
+            let until_refused = async {
+                loop {
+                    let told = send(&mut client, leader, WITHOUT_SEQUENCE).await;
+                    if told.error_code != 0 {
+                        return (told.error_code, told.current_leader);
+                    }
+                }
+            };
+            let ((), (code, hint)) =
+                futures::join!(reassign(&mut operator, &wanted), until_refused);
+            // A refusal that had waited for the switch would have the new epoch.
+            assert_eq!((code, hint.leader_id, hint.leader_epoch), (NOT_LEADER, wanted[0], 0));
         });
     });
 }

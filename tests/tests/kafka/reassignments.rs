@@ -19,7 +19,7 @@ use crate::requester::{Requester, topic_name};
 use crate::shared_cluster::on_one_node_and_on_three;
 
 const SEED: u64 = 1;
-const TOPIC: &str = "moving";
+pub(crate) const TOPIC: &str = "moving";
 /// A new cluster has chosen its leaders, and every node has heard of them, by then.
 const SETTLED: Duration = Duration::from_secs(5);
 /// The lowest rate of a move that an operator may set.
@@ -68,7 +68,7 @@ async fn replicas(client: &mut Requester) -> Vec<BrokerId> {
     client.described(TOPIC).await.partitions.remove(0).replica_nodes
 }
 
-async fn reassign(client: &mut Requester, nodes: &[BrokerId]) {
+pub(crate) async fn reassign(client: &mut Requester, nodes: &[BrokerId]) {
     assert_eq!(error_codes(client, request(TOPIC, &[(0, Some(nodes))])).await, [0]);
 }
 

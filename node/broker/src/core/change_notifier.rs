@@ -15,6 +15,16 @@ use waymark_proto::ids::{ShardId, TopicPartition};
 
 /// The low bits of a metadata version count leader changes; the high bits hold the catalog version.
 const LEADER_BITS: u32 = 32;
+/// How long after a partition's freeze its requests wait for the switch. They delay the other
+/// partitions of their connection meanwhile, so nobody waits for a switch that is stuck.
+const SWITCH_AWAITED: Duration = Duration::from_secs(2);
+
+/// The switch of a partition that a local replica has just frozen.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PartitionSwitch {
+    pub(super) source: ShardId,
+    pub(super) awaited_until: Instant,
+}
 
 /// State shared by the waiters of a partition.
 #[derive(Debug, Default)]
@@ -27,6 +37,8 @@ struct PartitionWaiters {
 #[derive(Debug, Default)]
 pub struct ChangeNotifier {
     resumed_at: Mutex<BTreeMap<ShardId, Instant>>,
+    /// Each new switch evicts those that are no longer awaited.
+    switches: Mutex<BTreeMap<TopicPartition, PartitionSwitch>>,
     /// Partition waiters, grouped by shard because a leadership change wakes a whole shard.
     /// Partitions without waiters have no entry.
     waiting: Mutex<BTreeMap<ShardId, BTreeMap<TopicPartition, PartitionWaiters>>>,
@@ -115,6 +127,21 @@ impl ChangeNotifier {
     /// refused.
     pub(crate) fn has_resumed_within(&self, shard: ShardId, time: Duration) -> bool {
         self.resumed_at.lock().get(&shard).is_some_and(|at| at.elapsed() < time)
+    }
+
+    /// Returns the partition's switch, if it is recent enough to wait for.
+    pub(super) fn switch_of(&self, at: TopicPartition) -> Option<PartitionSwitch> {
+        self.switches.lock().get(&at).copied().filter(|it| Instant::now() < it.awaited_until)
+    }
+
+    fn note_switches(&self, source: ShardId, effects: &[Effect]) {
+        for effect in effects {
+            let Effect::Hidden(at) = effect else { continue };
+            let now = Instant::now();
+            let mut switches = self.switches.lock();
+            switches.retain(|_, switch| now < switch.awaited_until);
+            switches.insert(*at, PartitionSwitch { source, awaited_until: now + SWITCH_AWAITED });
+        }
     }
 
     pub(crate) fn metadata(&self) -> watch::Receiver<i64> {
@@ -218,6 +245,7 @@ impl ApplyObserver for ChangeNotifier {
         if effects.iter().any(|effect| matches!(effect, Effect::Resumed(_))) {
             self.resumed_at.lock().insert(shard, Instant::now());
         }
+        self.note_switches(shard, effects);
         self.notify_groups(effects);
         let waiting = self.waiting.lock();
         let Some(partitions) = waiting.get(&shard).filter(|all| !all.is_empty()) else { return };

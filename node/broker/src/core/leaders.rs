@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
-use waymark_node_consensus::LedShard;
+use waymark_node_consensus::{LedShard, PartitionStatus};
 use waymark_node_state::{Catalog, Feature, majority};
 use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 
@@ -192,12 +192,9 @@ impl BrokerCore {
             let answered = self.statuses(topics, soon).await;
             let shards = self.shard_locations();
             let is_led = |topic: &TopicId| {
-                let mut partitions = self
-                    .locations_in(&shards, *topic)
-                    .into_iter()
-                    .map(|location| location.partition);
-                partitions.all(|partition| {
-                    answered.contains_key(&TopicPartition { topic: *topic, partition })
+                self.locations_in(&shards, *topic).iter().all(|location| {
+                    let at = TopicPartition { topic: *topic, partition: location.partition };
+                    answered.get(&at).is_some_and(|status| is_current(location, status))
                 })
             };
             // A node that hears no majority would wait in vain.
@@ -274,6 +271,13 @@ impl BrokerCore {
         let all = others.chain([(self.node, self.consensus.disk_hang())]);
         all.filter_map(|(node, hang)| Some((node, hang?))).collect()
     }
+}
+
+/// Returns whether this node can report a leader for a partition whose leader has responded. The
+/// target of a move responds as soon as it has the partition, which is before the catalog says so.
+fn is_current(location: &PartitionLocation, status: &PartitionStatus) -> bool {
+    let has_left = !location.moving_to.is_empty() && location.leader_epoch < status.leader_epoch;
+    location.leader.is_some() && !has_left
 }
 
 /// Completes a shard's location from the leader known to the local replica and the leadership that

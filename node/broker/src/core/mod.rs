@@ -3,6 +3,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `routing`, `startup` | finding a shard, and whether this node may serve it |
+//! | `switches` | redirecting requests while a partition switches to another shard |
 //! | `catalog`, `topic_lookup` | reading and changing the catalog |
 //! | `read_barrier`, `read_token` | confirming a leadership, and positions in a Raft log |
 //! | `peer_reports`, `availability_log` | polling the other nodes, and logging outages |
@@ -28,6 +29,7 @@ pub(crate) mod routing;
 mod shard_claims;
 mod startup;
 mod stats;
+mod switches;
 mod topic_lookup;
 
 use std::collections::BTreeMap;

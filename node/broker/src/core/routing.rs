@@ -151,7 +151,10 @@ impl BrokerCore {
     /// barrier, because the local catalog may be lagging. Waits for the end of a planned move.
     pub(crate) async fn serving_known(&self, at: TopicPartition) -> Result<Shard> {
         let shard = self.known_shard_of(at).await?;
-        self.serving_after_move(shard).await.map_err(|failure| self.with_epoch(shard, at, failure))
+        match self.serving_after_move(shard).await {
+            Err(_) if Box::pin(self.learn_of_arrival(at)).await => self.serving_partition(at),
+            served => served.map_err(|failure| self.with_epoch(shard, at, failure)),
+        }
     }
 
     /// Like [`BrokerCore::shard_of`], but reports a missing partition after a read barrier.

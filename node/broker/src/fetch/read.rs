@@ -31,7 +31,10 @@ impl LogReader {
         let began = Instant::now();
         let read = match self.read_as_follower(at).await {
             Some(read) => read,
-            None => self.read_here(at).await,
+            None => match self.read_here(at).await {
+                Err(failure) => Err(self.core.redirect_after_switch(at.at, failure).await),
+                read => read,
+            },
         };
         self.core.count_read(at, &read, began.elapsed());
         read

@@ -11,7 +11,7 @@ use waymark_node_consensus::{OutcomeLost, ProposeError, Shard};
 use waymark_node_state::batch::BatchHeader;
 use waymark_node_state::command::ProduceItem;
 use waymark_node_state::{Feature, SequenceRule};
-use waymark_proto::failure::{FailureCode, Result};
+use waymark_proto::failure::{Failure, FailureCode, Result};
 use waymark_proto::ids::TopicPartition;
 
 use super::admission::check_room;
@@ -107,7 +107,7 @@ impl LogAppender {
             Err(_) if !self.core.knows(at) => return Ok(self.refused_later(at, deadline)),
             Err(failure) => {
                 self.core.stats.not_produced(&failure);
-                return Err(failure);
+                return Err(self.core.keep_producer_here(at, failure));
             }
             Ok(accepted) => accepted,
         };
@@ -135,23 +135,36 @@ impl LogAppender {
             {
                 return Err(failure(FailureCode::InvalidBatch, "a planted bug"));
             }
-            outcome.map_err(|mut failure| {
-                if let Some(probe) = probe {
-                    failure = probe.explain(failure);
-                }
-                if failure.code == FailureCode::UnknownProducer {
-                    // The log start lets the client distinguish retention from data loss.
-                    failure.log_start_offset = log_start(&shard, at);
-                }
-                if let Some(start) = start {
-                    start.invite_retry(&shard, &mut failure);
-                }
-                invite_retry_after_move(&appender.core, &shard, sequence_rule, &mut failure);
-                appender.core.stats.not_produced(&failure);
-                failure
-            })
+            let Err(mut failure) = outcome else { return outcome };
+            if let Some(probe) = probe {
+                failure = probe.explain(failure);
+            }
+            if failure.code == FailureCode::UnknownProducer {
+                // The log start lets the client distinguish retention from data loss.
+                failure.log_start_offset = log_start(&shard, at);
+            }
+            if let Some(start) = start {
+                start.invite_retry(&shard, &mut failure);
+            }
+            invite_retry_after_move(&appender.core, &shard, sequence_rule, &mut failure);
+            appender.core.stats.not_produced(&failure);
+            Err(appender.with_new_leader(at, failure, deadline).await)
         };
         Ok(outcome.boxed())
+    }
+
+    /// Adds the new leader to the failure of a batch that its partition's switch has overtaken.
+    async fn with_new_leader(
+        &self,
+        at: TopicPartition,
+        failure: Failure,
+        deadline: Instant,
+    ) -> Failure {
+        if self.core.leads_across_switch(at) {
+            return self.core.keep_producer_here(at, failure);
+        }
+        let redirect = self.core.redirect_after_switch(at, failure.clone());
+        timeout_at(deadline, redirect).await.unwrap_or(failure)
     }
 
     /// Rejects a batch for a locally unknown partition, after a catalog barrier finds the reason.

@@ -148,11 +148,15 @@ impl ShareGroups {
     }
 
     async fn leader_of(&self, group: &Arc<str>, at: TopicPartition) -> Result<Arc<ShareLeader>> {
+        let key = ShareKey { at, group: Arc::clone(group) };
         // A fetch has one such future for each partition, so the rare barrier stays out of it.
         let shard = match self.core().serving_partition(at) {
-            Ok(shard) => shard,
-            Err(_) => Box::pin(self.core().serving_known(at)).await?,
+            Ok(shard) => Ok(shard),
+            Err(_) => Box::pin(self.core().serving_known(at)).await,
         };
-        self.work.leaders.of(&shard, ShareKey { at, group: Arc::clone(group) })
+        match shard.and_then(|shard| self.work.leaders.of(&shard, key)) {
+            Err(failure) => Err(Box::pin(self.core().redirect_after_switch(at, failure)).await),
+            leader => leader,
+        }
     }
 }

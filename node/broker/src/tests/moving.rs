@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Instant, sleep};
+use futures::FutureExt as _;
+use tokio::time::{Instant, sleep, timeout};
 use waymark_node_consensus::Shard;
 use waymark_node_state::catalog::TopicPhase;
 use waymark_node_state::command::{
@@ -24,7 +25,7 @@ use crate::admin::{
     AtomicRequest, BackupAdmin, ErasureAdmin, ErasureScope, InitRequest, KeyErasure,
     TransactionAdmin, TransactionalProducer,
 };
-use crate::logs::{Append, PreparedWrite};
+use crate::logs::{Append, PreparedWrite, RecordLogs as _};
 
 const SECOND: Duration = Duration::from_secs(1);
 const FIRST: ShardId = ShardId(1);
@@ -237,6 +238,19 @@ async fn a_change_of_settings_reaches_a_partition_that_was_frozen_meanwhile() {
         node.shard().read(|state| state.partition(at(0)).unwrap().settings.retention_ms),
         Some(5_000)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_wait_for_a_switch_that_is_stuck_only_at_first() {
+    let node = BrokerFixture::start().await;
+    node.take_steps([PartitionMoveStep::Leave, PartitionMoveStep::Freeze]).await;
+    let mut reading = Box::pin(node.read(from(0, 0)));
+    assert!(timeout(SECOND, &mut reading).await.is_err(), "the read waits for the switch");
+    assert_eq!(reading.await.unwrap_err().code, FailureCode::NoLeader);
+
+    let later = node.read(from(0, 0)).now_or_never().expect("a later read does not wait");
+    assert_eq!(later.unwrap_err().code, FailureCode::NoLeader);
+    assert_eq!(node.broker.until_moved(at(0)).now_or_never(), Some(false));
 }
 
 #[tokio::test(start_paused = true)]
