@@ -36,9 +36,6 @@ impl RecordLogs for Broker {
     }
 
     async fn until_moved(&self, at: TopicPartition) -> bool {
-        if self.core.leads_across_switch(at) {
-            return false;
-        }
         if self.core.learn_of_arrival(at).await || self.core.until_switched(at).await.is_some() {
             return true;
         }

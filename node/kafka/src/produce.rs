@@ -294,11 +294,11 @@ impl KafkaService {
     }
 }
 
-/// Returns whether a client would need another leader, but could not learn it from this failure.
-/// Clients ignore a hint whose epoch is not newer than their own.
+/// Returns whether a failure leaves the client without a node to try next. No client changes nodes
+/// for a hint without an epoch.
 fn lacks_leader_hint(failure: &Failure) -> bool {
     match failure.code {
-        FailureCode::NoLeader => true,
+        FailureCode::NoLeader => failure.leader.is_none(),
         FailureCode::NotLeader => failure.leader.as_ref().is_none_or(|hint| hint.leader_epoch == 0),
         _ => false,
     }

@@ -26,16 +26,17 @@ async fn send(client: &mut Requester, node: u32, by: Sequenced) -> PartitionProd
 }
 
 /// Writes until a refusal, and then at once to the node that it names. Returns that hint.
-async fn write_across_move(mut client: Requester, old: u32) -> (i32, i32) {
+async fn write_across_move(mut client: Requester, old: u32, mut by: Sequenced) -> (i32, i32) {
     loop {
-        let told = send(&mut client, old, WITHOUT_SEQUENCE).await;
+        let told = send(&mut client, old, by).await;
         if told.error_code != 0 {
             assert_eq!(told.error_code, NOT_LEADER);
             let hint = told.current_leader;
             let new = u32::try_from(hint.leader_id.0).expect("the refusal names a leader");
-            assert_eq!(send(&mut client, new, WITHOUT_SEQUENCE).await.error_code, 0);
+            assert_eq!(send(&mut client, new, by).await.error_code, 0);
             return (hint.leader_id.0, hint.leader_epoch);
         }
+        by.sequence += i32::from(by.id != WITHOUT_SEQUENCE.id);
     }
 }
 
@@ -69,7 +70,7 @@ fn refusals_name_the_new_leader_and_a_batch_that_overtakes_there_is_sent_again()
             let drain = Some(old.cast_signed());
             let (drained, of_writer, of_reader) = futures::join!(
                 nodes.change_cluster(ChangeClusterRequest { drain, ..Default::default() }),
-                write_across_move(client.another(), old),
+                write_across_move(client.another(), old, WITHOUT_SEQUENCE),
                 read_until_refused(client.another(), old),
             );
             drained.unwrap();
@@ -109,12 +110,13 @@ fn clients_learn_the_new_leader_from_their_first_response_after_a_partition_has_
                 client.create_topic(TOPIC, 1, &[]).await;
                 sleep(Duration::from_secs(5)).await;
                 let (old, epoch) = client.leader(TOPIC, 0).await;
+                let producer = client.new_producer().await;
                 let new = old % 3 + 1;
                 let wanted = [new, old].map(|node| BrokerId(node.cast_signed()));
                 let mut operator = client.another();
                 let ((), of_writer, of_reader, described) = futures::join!(
                     reassign(&mut operator, &wanted[..replicas]),
-                    write_across_move(client.another(), old),
+                    write_across_move(client.another(), old, producer),
                     read_until_refused(client.another(), old),
                     join_all((1..=3).map(|node| describe_until_moved(
                         client.another(),
@@ -132,13 +134,14 @@ fn clients_learn_the_new_leader_from_their_first_response_after_a_partition_has_
 }
 
 #[test]
-fn a_leader_that_keeps_a_moving_partition_refuses_at_once_and_refers_to_itself() {
+fn a_batch_without_sequence_numbers_does_not_wait_for_a_partition_to_move() {
     deterministic_libc::run(SEED, || {
         OwnCluster::start(SEED).ask(async move |mut client| {
             client.create_topic(TOPIC, 1, &[]).await;
             sleep(Duration::from_secs(5)).await;
             let (leader, _) = client.leader(TOPIC, 0).await;
-            let wanted = [BrokerId(leader.cast_signed())];
+            let (old, wanted) =
+                (BrokerId(leader.cast_signed()), [BrokerId((leader % 3 + 1).cast_signed())]);
             let mut operator = client.another();
             let until_refused = async {
                 loop {
@@ -150,8 +153,8 @@ fn a_leader_that_keeps_a_moving_partition_refuses_at_once_and_refers_to_itself()
             };
             let ((), (code, hint)) =
                 futures::join!(reassign(&mut operator, &wanted), until_refused);
-            // A refusal that had waited for the switch would have the new epoch.
-            assert_eq!((code, hint.leader_id, hint.leader_epoch), (NOT_LEADER, wanted[0], 0));
+            // A refusal that had waited for the switch would specify the new leader.
+            assert_eq!((code, hint.leader_id, hint.leader_epoch), (NOT_LEADER, old, 0));
         });
     });
 }

@@ -17,7 +17,7 @@ use waymark_proto::ids::{ShardId, TopicPartition};
 const LEADER_BITS: u32 = 32;
 /// How long after a partition's freeze its requests wait for the switch. They delay the other
 /// partitions of their connection meanwhile, so nobody waits for a switch that is stuck.
-const SWITCH_AWAITED: Duration = Duration::from_secs(2);
+const SWITCH_AWAITED: Duration = Duration::from_secs(1);
 
 /// The switch of a partition that a local replica has just frozen.
 #[derive(Debug, Clone, Copy)]

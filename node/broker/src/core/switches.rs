@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
 use waymark_node_consensus::StatusRequest;
-use waymark_node_state::catalog::PartitionMove;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
@@ -17,10 +16,6 @@ use crate::refusal::not_open;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-fn lacks_leader(failure: &Failure) -> bool {
-    matches!(failure.code, FailureCode::NoLeader | FailureCode::NotLeader)
-}
-
 impl BrokerCore {
     /// Replaces a failure that a switch has caused with a redirect to the partition's new leader.
     /// Any other failure is returned unchanged, and so is this one if the switch takes too long.
@@ -29,7 +24,7 @@ impl BrokerCore {
         at: TopicPartition,
         failure: Failure,
     ) -> Failure {
-        if !lacks_leader(&failure) {
+        if !matches!(failure.code, FailureCode::NoLeader | FailureCode::NotLeader) {
             return failure;
         }
         let Some((node, epoch)) = Box::pin(self.until_switched(at)).await else { return failure };
@@ -40,27 +35,24 @@ impl BrokerCore {
         redirect
     }
 
-    /// Returns whether this node leads a partition both before and after its switch. It must then
-    /// refuse batches without delay. Otherwise the producer would keep sending, and the new shard
-    /// would accept a batch without sequence numbers ahead of the refused ones.
-    pub(crate) fn leads_across_switch(&self, at: TopicPartition) -> bool {
-        let leads_both =
-            |moving: PartitionMove| self.serving(moving.from).and(self.serving(moving.to)).is_ok();
-        self.notifier.switch_of(at).is_some() && self.move_of(at).is_some_and(leads_both)
-    }
-
-    /// Keeps the refusal of a batch from sending its producer away, if this node is the partition's
-    /// leader after the switch.
-    pub(crate) fn keep_producer_here(&self, at: TopicPartition, mut failure: Failure) -> Failure {
-        if !lacks_leader(&failure) {
-            return failure;
+    /// Adapts the refusal of a batch to its partition's switch, without waiting. A batch without
+    /// sequence numbers must not wait: its producer would keep sending, and Java's producer retries
+    /// batches that are refused together in reverse order.
+    pub(crate) fn explain_switch(
+        &self,
+        at: TopicPartition,
+        mut failure: Failure,
+        is_idempotent: bool,
+    ) -> Failure {
+        match failure.code {
+            FailureCode::NoLeader if !is_idempotent && self.notifier.switch_of(at).is_some() => {
+                // Even without a new epoch, a hint makes franz-go retry after its usual back-off.
+                failure.leader = self.led_by(self.node, failure.code).leader.take();
+                failure
+            }
+            FailureCode::NotLeader if self.has_arrived_early(at) => not_open(),
+            _ => failure,
         }
-        if self.leads_across_switch(at) {
-            // Even without the new epoch, a hint makes franz-go retry after its usual back-off.
-            failure.leader = self.led_by(self.node, failure.code).leader.take();
-            return failure;
-        }
-        if self.has_arrived_early(at) { not_open() } else { failure }
     }
 
     /// Updates the local catalog if a partition has arrived here before the entry that records its
@@ -71,13 +63,10 @@ impl BrokerCore {
     }
 
     fn has_arrived_early(&self, at: TopicPartition) -> bool {
-        let unswitched = self.move_of(at).filter(|moving| !moving.is_switched);
+        let moving = self.catalog(|catalog| catalog.partition_move(at)).ok().flatten();
+        let unswitched = moving.filter(|moving| !moving.is_switched);
         let target = unswitched.and_then(|moving| self.serving(moving.to).ok());
         target.is_some_and(|shard| shard.read(|state| state.partition(at).is_some()))
-    }
-
-    fn move_of(&self, at: TopicPartition) -> Option<PartitionMove> {
-        self.catalog(|catalog| catalog.partition_move(at)).ok()?
     }
 
     /// Waits for a partition's switch, and returns its new leader and epoch. Returns `None` if no

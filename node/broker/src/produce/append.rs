@@ -102,17 +102,18 @@ impl LogAppender {
         writer: Writer<'_>,
     ) -> Result<Appending> {
         let Append { at, deadline, sequence_rule, .. } = batch;
-        let early = mutants::planted!("ack-before-commit").then(|| BatchHeader::read(&batch.batch));
+        let header = BatchHeader::read(&batch.batch);
+        let is_idempotent = header.as_ref().is_some_and(|header| header.sequence.is_some());
         let accepted = match self.accept(batch, writer) {
             Err(_) if !self.core.knows(at) => return Ok(self.refused_later(at, deadline)),
             Err(failure) => {
                 self.core.stats.not_produced(&failure);
-                return Err(self.core.keep_producer_here(at, failure));
+                return Err(self.core.explain_switch(at, failure, is_idempotent));
             }
             Ok(accepted) => accepted,
         };
         let AcceptedBatch { shard, slot, since, receiver, start, probe } = accepted;
-        if let Some(header) = early {
+        if mutants::planted!("ack-before-commit") {
             let receipt = self.early_receipt(at, header);
             return Ok(async move { Ok(receipt) }.boxed());
         }
@@ -148,7 +149,7 @@ impl LogAppender {
             }
             invite_retry_after_move(&appender.core, &shard, sequence_rule, &mut failure);
             appender.core.stats.not_produced(&failure);
-            Err(appender.with_new_leader(at, failure, deadline).await)
+            Err(appender.with_new_leader(at, failure, is_idempotent, deadline).await)
         };
         Ok(outcome.boxed())
     }
@@ -158,10 +159,11 @@ impl LogAppender {
         &self,
         at: TopicPartition,
         failure: Failure,
+        is_idempotent: bool,
         deadline: Instant,
     ) -> Failure {
-        if self.core.leads_across_switch(at) {
-            return self.core.keep_producer_here(at, failure);
+        if !is_idempotent {
+            return self.core.explain_switch(at, failure, is_idempotent);
         }
         let redirect = self.core.redirect_after_switch(at, failure.clone());
         timeout_at(deadline, redirect).await.unwrap_or(failure)

@@ -245,7 +245,7 @@ async fn requests_wait_for_a_switch_that_is_stuck_only_at_first() {
     let node = BrokerFixture::start().await;
     node.take_steps([PartitionMoveStep::Leave, PartitionMoveStep::Freeze]).await;
     let mut reading = Box::pin(node.read(from(0, 0)));
-    assert!(timeout(SECOND, &mut reading).await.is_err(), "the read waits for the switch");
+    assert!(timeout(SECOND / 2, &mut reading).await.is_err(), "the read waits for the switch");
     assert_eq!(reading.await.unwrap_err().code, FailureCode::NoLeader);
 
     let later = node.read(from(0, 0)).now_or_never().expect("a later read does not wait");
