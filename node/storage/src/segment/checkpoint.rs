@@ -16,7 +16,7 @@ use super::damage::ASIDE;
 use super::key::SegmentKey;
 use super::manifest::{self, FileExtent, Files, Manifest, ManifestRows, ROW_FILES};
 use super::partition::{PartitionSegments, Segment};
-use super::references::{Companion, companion};
+use super::references::{Companion, companion, links_last};
 use super::removal::Extents;
 use super::replica::{ReplicaStore, io_error};
 use super::staged::NOTE;
@@ -136,7 +136,7 @@ impl ReplicaStore {
         let (disk, folder) = (&self.context.disk, self.partition_folder(at));
         let named: BTreeSet<String> = segments.keys().map(|key| self.path(*key)).collect();
         let mut companions: BTreeMap<SegmentKey, Vec<Companion>> = BTreeMap::new();
-        for name in disk.list(&folder).await.map_err(io_error(&folder))? {
+        for name in links_last(at, disk.list(&folder).await.map_err(io_error(&folder))?) {
             let path = format!("{folder}/{name}");
             match companion(at, &name).filter(|(key, _)| segments.contains_key(key)) {
                 Some((key, kind)) => companions.entry(key).or_default().push(kind),

@@ -8,6 +8,7 @@ use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, ReplicaKey, TopicPartition};
 
 use super::key::SegmentKey;
+use super::references::links_last;
 use super::replica::{ReplicaStore, io_error};
 use super::store_context::StoreContext;
 use crate::disk::{FREED_PER_STEP, OpenMode, PAUSE_PER_STEP};
@@ -34,9 +35,10 @@ impl StoreContext {
     pub(crate) async fn shrink_replica(&self, key: ReplicaKey, until: Instant) -> io::Result<bool> {
         let folder = folder_of(key);
         let names = self.disk.list(&folder).await?;
-        for name in names.iter().filter(|name| partition_of(name).is_some()) {
+        for name in names {
+            let Some(at) = partition_of(&name) else { continue };
             let partition = format!("{folder}/{name}");
-            for file in self.disk.list(&partition).await? {
+            for file in links_last(at, self.disk.list(&partition).await?) {
                 let mut is_gone = false;
                 while !is_gone {
                     let began = Instant::now();

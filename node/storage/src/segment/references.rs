@@ -145,6 +145,13 @@ pub(super) fn companion(at: TopicPartition, name: &str) -> Option<(SegmentKey, C
     Some((SegmentKey::of_stem(at, stem)?, kind))
 }
 
+/// Moves the links to the end of a partition's file names. If the files are removed in that order,
+/// no segment ever refers to a link that is gone.
+pub(super) fn links_last(at: TopicPartition, mut names: Vec<String>) -> Vec<String> {
+    names.sort_by_cached_key(|name| matches!(companion(at, name), Some((_, Companion::Link(_)))));
+    names
+}
+
 impl ReplicaStore {
     /// Returns the segment's path without an extension.
     pub(super) fn stem(&self, key: SegmentKey) -> String {

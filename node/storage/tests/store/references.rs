@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use waymark_node_base::mutants;
 use waymark_node_config::{JournalSection, Size, StoreSection};
 use waymark_node_state::{Features, StampedBatch};
@@ -251,6 +251,18 @@ async fn with_batches(disk: &SimDisk, options: StoreSection, count: u8) -> (Life
     let has_references = disk.files().iter().any(|(path, _)| path.ends_with(".refs"));
     assert_eq!(has_references, refers, "or the test shows nothing");
     (life, logs)
+}
+
+#[test]
+fn a_dropped_replica_loses_each_segment_before_its_links() {
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let (life, _) = with_batches(&disk, referring(), 3).await;
+        while !life.store.shrink_shard(KEY, Instant::now()).await {
+            assert_eq!(disk.missing_link(), None);
+        }
+        assert!(disk.files().iter().all(|(path, _)| !path.contains(".body-")));
+    });
 }
 
 /// Stores a large batch, and fails if the store has made any reference.
