@@ -40,6 +40,7 @@ mod dev;
 mod help;
 mod leading_options;
 mod local;
+mod log_aborts;
 mod log_escaping;
 mod log_filter;
 mod log_targets;

@@ -7,6 +7,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use waymark_node::config::LogSection;
 
+use super::log_aborts::WithoutAborts;
 use super::log_escaping::{EscapedFields, EscapedJson};
 use super::log_targets::with_present_names;
 use super::{CommandFailure, log_filter};
@@ -17,7 +18,7 @@ pub(super) fn start(log: &LogSection) -> Result<(), CommandFailure> {
     let filter = EnvFilter::try_new(with_present_names(&filter)).map_err(|error| {
         CommandFailure(format!("log.level = {:?} is not a valid filter: {error}", log.level))
     })?;
-    let registry = tracing_subscriber::registry().with(filter);
+    let registry = tracing_subscriber::registry().with(filter).with(WithoutAborts);
     let started = if log.format == "json" {
         let lines = tracing_subscriber::fmt::layer().with_writer(|| EscapedJson(stderr()));
         registry.with(lines.json().flatten_event(true)).try_init()

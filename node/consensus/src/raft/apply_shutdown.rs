@@ -7,8 +7,11 @@ use std::sync::Arc;
 
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+/// The text of the error with which a shutdown aborts the work in progress.
+pub const ABORT_REASON: &str = "this replica has stopped";
+
 #[derive(Debug, thiserror::Error)]
-#[error("this replica has stopped")]
+#[error("{ABORT_REASON}")]
 struct ReplicaEnded;
 
 /// Shutdown handle of one state machine. Clones share the same state.
