@@ -219,6 +219,7 @@ impl Store {
         let replicas = self.replicas.alive();
         self.eraser.lock().await.erase(&replicas).await?;
         self.context.check_all_links(&replicas).await?;
+        self.context.close_linked_files();
         let freed = self.context.disk.free_removed().await;
         freed.map_err(|source| StoreError::Io { path: ".".to_owned(), source })
     }

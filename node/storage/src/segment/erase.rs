@@ -134,6 +134,11 @@ impl StoreContext {
         Ok(())
     }
 
+    /// Closes the cached handles of journal files, so that none keeps an unlinked file readable.
+    pub(crate) fn close_linked_files(&self) {
+        self.linked.close_all();
+    }
+
     async fn list_durably(&self, folder: &str) -> Result<Vec<String>, StoreError> {
         let names = self.disk.list(folder).await.map_err(io_error(folder))?;
         self.sync_names_in(folder).await.map_err(io_error(folder))?;

@@ -27,6 +27,8 @@ impl StoreContext {
         self.clear_table(key).await;
         let folder = folder_of(key);
         self.disk.remove_dir(&folder).await.map_err(io_error(&folder))?;
+        // A reader that outlived the replica may have opened one of its links again.
+        self.linked.close_all();
         self.sync_names_in(SHARDS).await.map(drop).map_err(io_error(SHARDS))
     }
 
@@ -112,10 +114,7 @@ impl ReplicaStore {
         let _publishing = self.publishing.lock().await;
         *self.ended.lock().await = true;
         self.forget_partitions();
-        let references = std::mem::take(&mut self.known().references);
-        for references in references.values() {
-            self.context.linked.close(&references.links());
-        }
+        self.close_links();
         // Keeps a scrub from reporting the checkpoint file as missing.
         self.known().checkpoint = None;
     }

@@ -70,11 +70,13 @@ impl References {
 pub(super) struct LinkedFiles {
     most: usize,
     open: Mutex<VecDeque<(u64, Arc<dyn DiskFile>)>>,
+    /// How often files were closed. It changes only under the lock of `open`.
+    closings: AtomicU64,
 }
 
 impl LinkedFiles {
     pub(super) fn new(most: usize) -> Self {
-        Self { most: most.max(1), open: Mutex::default() }
+        Self { most: most.max(1), open: Mutex::default(), closings: AtomicU64::new(0) }
     }
 
     pub(super) fn handles(&self) -> usize {
@@ -100,8 +102,13 @@ impl LinkedFiles {
         if let Some((_, file)) = used {
             return Ok(file);
         }
+        let closings = self.closings.load(Ordering::Acquire);
         let file = disk.open(path, OpenMode::Read).await?;
         let mut open = self.open.lock();
+        if self.closings.load(Ordering::Acquire) != closings {
+            // The link may have been removed meanwhile, and then nothing would close this handle.
+            return Ok(file);
+        }
         // Concurrent reads of one file all miss, and must not evict the other files.
         open.retain(|(cached, _)| *cached != number);
         open.push_back((number, Arc::clone(&file)));
@@ -113,7 +120,20 @@ impl LinkedFiles {
 
     /// Closes these files, because an open file keeps its space even after it is unlinked.
     pub(super) fn close(&self, numbers: &BTreeSet<u64>) {
-        self.open.lock().retain(|(number, _)| !numbers.contains(number));
+        if !numbers.is_empty() {
+            self.close_if(|number| numbers.contains(&number));
+        }
+    }
+
+    /// Closes every file, for a caller that does not know which ones have been unlinked.
+    pub(super) fn close_all(&self) {
+        self.close_if(|_| true);
+    }
+
+    fn close_if(&self, is_selected: impl Fn(u64) -> bool) {
+        let mut open = self.open.lock();
+        self.closings.fetch_add(1, Ordering::Release);
+        open.retain(|(number, _)| !is_selected(*number));
     }
 }
 
@@ -328,6 +348,12 @@ impl ReplicaStore {
             self.renew_references(key, references.links());
         }
         Ok(())
+    }
+
+    /// Drops the references of all segments, and closes their journal files.
+    pub(super) fn close_links(&self) {
+        let references = std::mem::take(&mut self.known().references);
+        self.context.linked.close(&references.values().flat_map(|it| it.links()).collect());
     }
 
     /// Drops the references of a removed partition and returns the numbers of its journal files.

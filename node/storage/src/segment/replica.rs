@@ -116,6 +116,7 @@ impl Drop for ReplicaStore {
         // Release the pending bytes: the replica applies them again when it restarts, and other
         // replicas need the budget.
         self.forget_partitions();
+        self.close_links();
     }
 }
 

@@ -265,6 +265,23 @@ fn a_dropped_replica_loses_each_segment_before_its_links() {
     });
 }
 
+#[test]
+fn a_replica_that_nobody_uses_any_more_keeps_no_journal_file_open() {
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let (life, logs) = with_batches(&disk, referring(), 3).await;
+        life.store.shutdown().await;
+        life.journal.shutdown().await;
+        drop(life);
+        let (store, shard) = open_with(&disk, referring()).await.unwrap();
+        logs.check(&shard).await.unwrap();
+        assert!(disk.open_files() > 0, "or the test shows nothing");
+        drop(shard);
+        assert_eq!(disk.open_files(), 0);
+        store.shutdown().await;
+    });
+}
+
 /// Stores a large batch, and fails if the store has made any reference.
 async fn copies_a_batch(life: &Life, logs: &mut Logs) -> Result<(), String> {
     life.apply(logs, Op::Append { number: 0, fill: 1, body: 500 });
