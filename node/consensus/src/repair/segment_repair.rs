@@ -47,7 +47,12 @@ enum SegmentRepairError {
 }
 
 fn by_node(reasons: &[(NodeId, PullError)]) -> String {
-    reasons.iter().map(|(node, why)| format!("node {node}: {why}")).collect::<Vec<_>>().join("; ")
+    let reason = |(node, why): &(NodeId, PullError)| match why {
+        // The text of a whole status spells out gRPC's code, which tells an operator nothing.
+        PullError::Call(status) => format!("node {node}: {}", status.message()),
+        _ => format!("node {node}: {why}"),
+    };
+    reasons.iter().map(reason).collect::<Vec<_>>().join("; ")
 }
 
 /// Backoff state of a failed repair.

@@ -116,7 +116,9 @@ pub(crate) fn health_issues(
     let mut issues: Vec<HealthIssue> = waiting.into_iter().map(passes).collect();
     for shard in replicas.all() {
         let damaged = shard.store().damaged();
-        issues.extend(damaged.iter().map(|range| passes((shard.id(), describe(range)))));
+        let voters = || replicas.read_catalog(|catalog| Some(catalog.voters_of(shard.id()).len()));
+        let issue = |range| passes((shard.id(), describe(range, voters() != Some(1))));
+        issues.extend(damaged.iter().map(issue));
     }
     let (lost, repairable) = of_journal(replicas, journal);
     issues.extend(repairable);
@@ -171,10 +173,20 @@ fn of_journal(replicas: &Replicas, journal: &Journal) -> (Vec<HealthIssue>, Vec<
     issues.into_iter().map(with_remedy).partition(|issue| issue.never_runs)
 }
 
-fn describe(range: &DamagedRange) -> String {
-    let DamagedRange { at, path, from_byte, to_byte, offsets: (from, to), what, .. } = range;
-    format!(
-        "offsets {from} to {to} of partition {at} are corrupt, and cannot be read until they are \
-         restored from a peer: bytes {from_byte} to {to_byte} of {path}, {what}. {KEEP_PEERS}"
-    )
+fn describe(range: &DamagedRange, has_peers: bool) -> String {
+    let DamagedRange { at, path, from_byte, to_byte, offsets: (first, next), what, .. } = range;
+    let last = (next - 1).max(*first);
+    let records = format!("offsets {first} to {last} of partition {at} are corrupt");
+    let cause = format!("bytes {from_byte} to {to_byte} of {path}, {what}");
+    if has_peers {
+        format!(
+            "{records}, and cannot be read until they are restored from a peer: {cause}. \
+             {KEEP_PEERS}"
+        )
+    } else {
+        format!(
+            "{records}, and the shard has no other replica to restore them from: {cause}. \
+             Consumers stop there until you restore a backup, or move them to offset {next}"
+        )
+    }
 }

@@ -90,7 +90,8 @@ impl ReplicaStore {
         let offsets = found.map(|range| range.offsets);
         let what = match offsets {
             Some((first, next)) => {
-                format!("{what}: offsets {first} to {next} of {} are being repaired", key.at)
+                let last = (next - 1).max(first);
+                format!("{what}: offsets {first} to {last} of {} are being repaired", key.at)
             }
             None => what,
         };
@@ -115,6 +116,7 @@ impl ReplicaStore {
             let segments = known.all_segments().filter(|(key, _)| stood_there(key.at));
             segments.map(|(key, segment)| (key, segment.written > 0)).collect()
         };
+        self.context.linked.close_all();
         for (key, was_written) in segments {
             // Later writes must not go to an unlinked file.
             self.let_go(key);

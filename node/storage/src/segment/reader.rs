@@ -107,10 +107,10 @@ impl Gathered {
 impl ReplicaStore {
     /// Reads whole batches from `offset` up to `limit`: always the first batch, then as many as fit
     /// in `most` bytes. Verifies every frame it returns. The result is empty if no record lies
-    /// between the two.
+    /// between the two. It ends before any damage.
     ///
     /// # Errors
-    /// On damage, or if the offset is outside the stored range.
+    /// If the first batch is damaged, or if the offset is outside the stored range.
     pub async fn read(
         &self,
         at: TopicPartition,
@@ -125,7 +125,7 @@ impl ReplicaStore {
     /// Like [`Self::read`], but leaves the batches in the buffers in which they were read.
     ///
     /// # Errors
-    /// On damage, or if the offset is outside the stored range.
+    /// If the first batch is damaged, or if the offset is outside the stored range.
     pub async fn read_pieces(
         &self,
         at: TopicPartition,
@@ -152,6 +152,11 @@ impl ReplicaStore {
                     let outcome = self.read_file(stretch, &mut gathered).await;
                     if outcome.is_err() && self.has_moved(before, stretch.key)? {
                         continue;
+                    }
+                    let is_damaged = matches!(outcome, Err(StoreError::Damaged { .. }));
+                    if is_damaged && !gathered.pieces.is_empty() {
+                        // The next read begins at the damage, and reports it.
+                        break;
                     }
                     let goes_on = outcome?;
                     if goes_on && gathered.next == before {

@@ -60,6 +60,22 @@ fn a_read_never_gives_out_rotten_bytes() {
 }
 
 #[test]
+fn a_read_returns_the_intact_batches_before_a_corrupt_one() {
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let (_store, shard, logs) = stored(&disk).await;
+        let at = logs.0[0].at();
+        let end = shard.read(at, 0, i64::MAX, usize::MAX).await.unwrap().next_offset;
+        disk.rot(&segments(&disk)[0], 2 * FRAME + 100..3 * FRAME, 1);
+        let intact = shard.read(at, 0, end, usize::MAX).await.unwrap();
+        assert_eq!(intact.bytes.len(), 2 * (61 + 300));
+        assert_eq!(shard.damaged()[0].offsets.0, intact.next_offset);
+        let rest = shard.read(at, intact.next_offset, end, usize::MAX).await;
+        assert!(matches!(rest, Err(StoreError::Damaged { .. })), "{rest:?}");
+    });
+}
+
+#[test]
 fn a_read_that_skips_the_checksum_is_caught() {
     let _bug = mutants::plant("damage-is-served");
     assert!(serves_rot());
