@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 import time
 from abc import ABC, abstractmethod
@@ -15,6 +16,7 @@ from .processes import (
     Failure,
     Process,
     kill,
+    processor_seconds,
     refuse_busy,
     remove,
     resident_mb,
@@ -49,6 +51,10 @@ group.share.min.heartbeat.interval.ms=1000
 log.segment.delete.delay.ms=200
 log.initial.task.delay.ms=0
 """
+# Longer than Kafka's broker.session.timeout.ms, so that any broker that a suspension has cost its session is back.
+RECOVERY_SECONDS = 10
+# Kafka's three brokers use less than this while they have nothing to do.
+IDLE_CORES = 0.25
 
 
 def settle() -> None:
@@ -73,6 +79,7 @@ class Cluster(ABC):
         self.nodes: dict[int, Process] = {}
         self.topics: set[str] = set()
         self.open_files = 0
+        self.is_suspended = False
         # The largest node's memory before any load. A cluster that several rounds share has it for the first only.
         self.fresh_mb: float | None = None
 
@@ -91,6 +98,29 @@ class Cluster(ABC):
     @abstractmethod
     def clear(self) -> None:
         """Frees the disk of what a turn has written."""
+
+    def suspend(self) -> None:
+        """Freezes any nodes that run until the next turn, because even idle nodes slow down another system's turn."""
+        self.is_suspended = bool(self.nodes)
+        for process in self.nodes.values():
+            process.send_signal(signal.SIGSTOP)
+
+    def resume(self) -> None:
+        """Continues suspended nodes, and waits until they have recovered."""
+        if not self.is_suspended:
+            return
+        self.is_suspended = False
+        for process in self.nodes.values():
+            process.send_signal(signal.SIGCONT)
+        time.sleep(RECOVERY_SECONDS)
+        self.await_health()
+        wait_until("the resumed nodes are idle", lambda: self.cores_in_use() < IDLE_CORES)
+
+    def cores_in_use(self) -> float:
+        """Measures the load of all nodes for one second."""
+        before = sum(map(processor_seconds, self.nodes.values()))
+        time.sleep(1)
+        return sum(map(processor_seconds, self.nodes.values())) - before
 
     def address(self, listener: int, node: int) -> str:
         return f"{HOST}:{self.port + listener + node}"
@@ -144,6 +174,7 @@ class Cluster(ABC):
     def stop(self) -> None:
         kill(list(self.nodes.values()))
         self.nodes.clear()
+        self.is_suspended = False
         self.stop_relay()
 
     def discard(self) -> None:
@@ -250,6 +281,7 @@ class Kafka(Cluster):
 
     def prepare(self) -> None:
         self.start_relay()
+        self.resume()
         if not self.nodes:
             self.format()
             self.start_missing_nodes()

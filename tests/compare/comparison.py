@@ -77,6 +77,9 @@ class Comparison:
 
     def prepare(self, system: str) -> Cluster:
         cluster = self.clusters[system]
+        for other in self.clusters.values():
+            if other is not cluster:
+                other.suspend()
         if isinstance(cluster, Kafka):
             cluster.syncs = system == KAFKA_FSYNC
         cluster.prepare()

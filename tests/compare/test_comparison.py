@@ -4,6 +4,7 @@ import io
 import tempfile
 import unittest
 from contextlib import redirect_stderr
+from itertools import groupby
 from pathlib import Path
 from unittest.mock import Mock, patch
 
@@ -53,6 +54,14 @@ class ComparisonTest(unittest.TestCase):
             run.run_stage([Row("row", calls.measure, ("read",), rehearse=calls.rehearse)])
         self.assertEqual([name for name, *_ in calls.mock_calls], ["rehearse", *4 * ["measure"]])
         calls.rehearse.assert_called_once_with(kafka, 5)
+
+    def test_kafka_is_suspended_only_for_the_turns_of_another_system(self) -> None:
+        both, row = Mock(), Row("row", lambda _cluster, _secs: {"read": 1})
+        clusters = {"waymark": both.waymark, "kafka-default": both.kafka, "kafka-fsync": both.kafka}
+        with patch.object(comparison, "settle"), redirect_stderr(io.StringIO()):
+            Comparison(clusters, Results(self.file), 1, 1, 0).run_stage([row])
+        steps = (name for name, *_ in both.mock_calls if name.endswith(".prepare") or name == "kafka.suspend")
+        self.assertEqual([name for name, _ in groupby(steps)], ["kafka.suspend", "waymark.prepare", "kafka.prepare"])
 
     def test_a_run_replaces_only_its_own_measures(self) -> None:
         self.file.write_text("measure,system,round 1,round 2\nread,before,1,2\nother,waymark,333488,4\n")
