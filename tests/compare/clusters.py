@@ -51,7 +51,7 @@ group.share.min.heartbeat.interval.ms=1000
 log.segment.delete.delay.ms=200
 log.initial.task.delay.ms=0
 """
-# Longer than Kafka's broker.session.timeout.ms, so that any broker that a suspension has cost its session is back.
+# Longer than Kafka's broker.session.timeout.ms, so that brokers that were fenced after a suspension are back.
 RECOVERY_SECONDS = 10
 # Kafka's three brokers use less than this while they have nothing to do.
 IDLE_CORES = 0.25
@@ -100,7 +100,7 @@ class Cluster(ABC):
         """Frees the disk of what a turn has written."""
 
     def suspend(self) -> None:
-        """Freezes any nodes that run until the next turn, because even idle nodes slow down another system's turn."""
+        """Freezes the nodes until their next turn, because even idle nodes slow down another system."""
         self.is_suspended = bool(self.nodes)
         for process in self.nodes.values():
             process.send_signal(signal.SIGSTOP)
@@ -116,11 +116,15 @@ class Cluster(ABC):
         self.await_health()
         wait_until("the resumed nodes are idle", lambda: self.cores_in_use() < IDLE_CORES)
 
+    def cpu_seconds(self) -> float:
+        """Returns the CPU time that all nodes have used so far."""
+        return sum(map(processor_seconds, self.nodes.values()))
+
     def cores_in_use(self) -> float:
         """Measures the load of all nodes for one second."""
-        before = sum(map(processor_seconds, self.nodes.values()))
+        before = self.cpu_seconds()
         time.sleep(1)
-        return sum(map(processor_seconds, self.nodes.values())) - before
+        return self.cpu_seconds() - before
 
     def address(self, listener: int, node: int) -> str:
         return f"{HOST}:{self.port + listener + node}"

@@ -9,7 +9,7 @@ from uuid import uuid4
 
 from . import tools
 from .clusters import Cluster, Figures, settle
-from .processes import PATIENCE, Command, Failure, last_lines, processor_seconds, run, wait_until
+from .processes import PATIENCE, Command, Failure, last_lines, run, wait_until
 
 VALUE_BYTES = 1024
 # Loads that end after a number of records get so many for each second of --secs.
@@ -75,11 +75,11 @@ def perf_test(cluster: Cluster, secs: float) -> Figures:
     records = round(secs * PERF_TEST_RECORDS)
     cluster.drive("create", topic="perf")
     load = ["--topic", "perf", "--num-records", records, "--record-size", VALUE_BYTES, "--throughput", -1]
-    before = sum(map(processor_seconds, cluster.nodes.values()))
+    before = cluster.cpu_seconds()
     command = tool_command(cluster, "ProducerPerformance", *load, "--reporting-interval", 500)
     # Kafka with fsync would take minutes.
     sent, seconds = producer_totals(run(command, max(20, 4 * secs), may_be_cut_short=True), records)
-    spent = sum(map(processor_seconds, cluster.nodes.values())) - before
+    spent = cluster.cpu_seconds() - before
     # The tool's own MB have 2**20 bytes.
     megabytes = sent * VALUE_BYTES / 1e6
     return {"perf-test": megabytes / seconds, "perf-test-cpu": spent / megabytes * 1e3}
