@@ -15,6 +15,7 @@ pub const STATES: &[&str] = &[
     "checkpoint",
     "manifest-install",
     "repair-from-peer",
+    "damage-narrowed",
     "leader-handed-over",
     "lease-expired",
     "duplicate-refused",

@@ -1,4 +1,4 @@
-//! Flips bits in one node's files under load. Corrupt data is never served and is soon repaired.
+//! Flips bits in one node's files. Corrupt data is never served, and is repaired if a peer has it.
 
 use std::fs::OpenOptions;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -7,6 +7,8 @@ use std::path::Path;
 use tokio::time::sleep;
 
 use crate::cluster::{Cluster, POLL_INTERVAL, assert_replicas_identical, eventually};
+use crate::cluster_backup::machines::Machines;
+use crate::cluster_backup::wait_for;
 use crate::commands::waymark;
 use crate::delivery_log::Ledger;
 
@@ -71,4 +73,36 @@ async fn replicas_are_not_called_identical_while_one_of_them_is_silent() {
         if said.contains("3:no response") { Ok(()) } else { Err(ran) }
     })
     .await;
+}
+
+#[tokio::test]
+async fn the_advice_for_corruption_without_a_peer_loses_only_the_corrupt_batch() {
+    let mut machines = Machines::new(1);
+    let values = |first: u32, last: u32| format!("seq -f %050.0f {first} {last}");
+    let produce = |machines: &Machines, first| {
+        let command = "waymark produce orders -z none -X linger.ms=5000";
+        machines.run(&format!("{} | {command}", values(first, first + 9)));
+    };
+    machines.start();
+    machines.run("waymark topic create orders -p 1");
+    [0, 10, 20].into_iter().for_each(|first| produce(&machines, first));
+    // A backup takes a checkpoint, so that no restart writes the segment again from the journal.
+    machines.run("waymark cluster backup before");
+    machines.kill_all();
+    let segment = "$(find data-1/shards -name '*.log')";
+    machines.run(&format!("LC_ALL=C sed -i s/{:050}/x{:049}/ {segment}", 15, 15));
+
+    for next in [30, 40] {
+        machines.kill_all();
+        machines.launch();
+        let report = "offsets 10 to 19 of partition orders/0 are corrupt.*move them to offset 20";
+        wait_for(&machines, &format!("(waymark cluster health || true) | grep '{report}'")).await;
+        produce(&machines, next);
+        let read = "timeout 60 waymark consume orders --from 20 -e";
+        machines.run(&format!("{read} | diff - <({})", values(20, next + 9)));
+    }
+
+    machines.expect("waymark cluster health || true", 0, "which ends before offset 50");
+    machines.run("waymark topic delete-records orders --partition 0 --before 50");
+    machines.run("waymark cluster health --wait 60s; waymark cluster backup after");
 }

@@ -44,6 +44,8 @@ enum SegmentRepairError {
     Interrupted(#[from] JoinError),
     #[error("no peer has sent the bytes from {from_byte} on: {}", by_node(.reasons))]
     NoPeer { from_byte: u64, reasons: Vec<(NodeId, PullError)> },
+    #[error("the shard has no other replica. Run `waymark cluster health` to see your options")]
+    OnlyReplica,
 }
 
 fn by_node(reasons: &[(NodeId, PullError)]) -> String {
@@ -94,6 +96,7 @@ pub(crate) async fn repair_damage(context: &NodeContext) {
                 continue;
             }
             let Some(shard) = replicas.get(segment.shard) else { continue };
+            shard.store().narrow_damage(segment.key).await;
             match repair(network, &shard, segment).await {
                 Ok(Rebuilt::Whole(bytes)) => log_repaired(segment, &ranges, bytes),
                 Ok(Rebuilt::Gone) => {}
@@ -139,7 +142,7 @@ async fn repair(
         return Ok(Rebuilt::Gone);
     };
     while let Some(range) = rebuild.lacking().await? {
-        take_from_any_peer(network, shard.id(), &range, &mut rebuild).await?;
+        take_from_any_peer(network, shard, &range, &mut rebuild).await?;
     }
     // Spawned, so that it completes even if the node stops: cancelling it halfway would leave a
     // writable handle to the old file.
@@ -150,13 +153,13 @@ async fn repair(
 /// Requests the next bytes from each peer in turn, until one sends data that verifies.
 async fn take_from_any_peer(
     network: &Network,
-    shard: ShardId,
+    shard: &Shard,
     range: &MissingRange,
     rebuild: &mut Rebuild,
 ) -> Result<(), SegmentRepairError> {
     let mut reasons = Vec::new();
     for node in network.others() {
-        let taken = match network.pull_range(node, shard, range).await {
+        let taken = match network.pull_range(node, shard.id(), range).await {
             Ok(data) => rebuild.take(data).await.map_err(PullError::Store),
             Err(error) => Err(error),
         };
@@ -164,6 +167,9 @@ async fn take_from_any_peer(
             Ok(()) => return Ok(()),
             Err(reason) => reasons.push((node, reason)),
         }
+    }
+    if shard.voters().len() == 1 {
+        return Err(SegmentRepairError::OnlyReplica);
     }
     Err(SegmentRepairError::NoPeer { from_byte: range.from_byte, reasons })
 }

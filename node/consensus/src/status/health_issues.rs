@@ -16,6 +16,7 @@ use crate::node::context::{Consensus, NodeContext};
 use crate::node::members::OtherMembers;
 use crate::node::replicas::Replicas;
 use crate::repair::log_repair;
+use crate::replica::shard::Shard;
 
 /// Maximum number of problems reported, apart from replicas that never run again.
 const MOST: usize = 32;
@@ -115,10 +116,8 @@ pub(crate) fn health_issues(
     let waiting = replicas.waiting.borrow().clone();
     let mut issues: Vec<HealthIssue> = waiting.into_iter().map(passes).collect();
     for shard in replicas.all() {
-        let damaged = shard.store().damaged();
-        let voters = || replicas.read_catalog(|catalog| Some(catalog.voters_of(shard.id()).len()));
-        let issue = |range| passes((shard.id(), describe(range, voters() != Some(1))));
-        issues.extend(damaged.iter().map(issue));
+        let issue = |range| passes((shard.id(), describe(replicas, &shard, range)));
+        issues.extend(shard.store().damaged().iter().map(issue));
     }
     let (lost, repairable) = of_journal(replicas, journal);
     issues.extend(repairable);
@@ -173,20 +172,26 @@ fn of_journal(replicas: &Replicas, journal: &Journal) -> (Vec<HealthIssue>, Vec<
     issues.into_iter().map(with_remedy).partition(|issue| issue.never_runs)
 }
 
-fn describe(range: &DamagedRange, has_peers: bool) -> String {
+fn describe(replicas: &Replicas, shard: &Shard, range: &DamagedRange) -> String {
     let DamagedRange { at, path, from_byte, to_byte, offsets: (first, next), what, .. } = range;
     let last = (next - 1).max(*first);
-    let records = format!("offsets {first} to {last} of partition {at} are corrupt");
+    let topic = replicas.read_catalog(|catalog| Some(catalog.topic(at.topic)?.name.clone()));
+    let partition = topic.map_or(at.to_string(), |name| format!("{name}/{}", at.partition));
+    let records = format!("offsets {first} to {last} of partition {partition} are corrupt");
     let cause = format!("bytes {from_byte} to {to_byte} of {path}, {what}");
-    if has_peers {
-        format!(
+    let voters = replicas.read_catalog(|catalog| Some(catalog.voters_of(shard.id()).len()));
+    if voters != Some(1) {
+        return format!(
             "{records}, and cannot be read until they are restored from a peer: {cause}. \
              {KEEP_PEERS}"
-        )
-    } else {
-        format!(
-            "{records}, and the shard has no other replica to restore them from: {cause}. \
-             Consumers stop there until you restore a backup, or move them to offset {next}"
-        )
+        );
     }
+    let segments = shard.store().segments(*at);
+    let segment = segments.iter().find(|segment| segment.base_offset == range.base_offset);
+    let end = segment.map_or(*next, |segment| segment.next_offset);
+    format!(
+        "{records}, and the shard has no other replica to restore them from: {cause}. Consumers \
+         stop there until you restore a backup, or move them to offset {next}. New backups fail \
+         until the whole segment, which ends before offset {end}, has been deleted"
+    )
 }

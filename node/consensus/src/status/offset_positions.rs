@@ -6,7 +6,7 @@ use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use waymark_macros::boxed;
-use waymark_node_storage::shard_store::SegmentInfo;
+use waymark_node_storage::shard_store::{SegmentInfo, StoreError};
 use waymark_proto::ids::{NodeId, TopicPartition};
 
 use crate::network::{OffsetStatus, PeerError, RemovalForecast};
@@ -107,7 +107,12 @@ async fn offset_status(
     if offset.max(status.log_start) >= status.high_watermark {
         return Some(status);
     }
-    match shard.append_time(at, first).await {
+    let appended = match shard.append_time(at, first).await {
+        // A group that is stuck at corrupt records still has a lag, although its age is unknown.
+        Err(StoreError::Damaged { .. }) => Ok(None),
+        appended => appended,
+    };
+    match appended {
         Ok(append_time_ms) => {
             // Segments below the log start await removal, and do not affect the forecast.
             let below = segments.partition_point(|segment| segment.next_offset <= status.log_start);

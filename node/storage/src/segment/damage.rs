@@ -91,7 +91,11 @@ impl ReplicaStore {
         let what = match offsets {
             Some((first, next)) => {
                 let last = (next - 1).max(first);
-                format!("{what}: offsets {first} to {last} of {} are being repaired", key.at)
+                format!(
+                    "{what}: offsets {first} to {last} of {} cannot be read from this replica. \
+                     `waymark cluster health` says whether another replica can repair them",
+                    key.at
+                )
             }
             None => what,
         };

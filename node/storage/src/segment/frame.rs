@@ -191,6 +191,16 @@ impl Head {
     }
 }
 
+/// Returns the first intact head in `bytes`, wherever it begins, with its position.
+pub(super) fn find_head(bytes: &[u8]) -> Option<(usize, Head)> {
+    bytes.array_windows::<HEAD>().enumerate().find_map(|(at, head)| {
+        // A head states the length of its batch twice, which is much faster to check than a CRC.
+        let len = usize::try_from((&head[..]).get_u32_le()).ok()?;
+        let is_plausible = len >= SMALLEST_BATCH && batch_len(&head[FRAME_OVERHEAD..]) == Some(len);
+        Some((at, is_plausible.then(|| Head::read(head))?.ok()?))
+    })
+}
+
 /// Reads the frame at the beginning of `bytes`.
 pub(super) fn decode(bytes: &[u8]) -> Decoded {
     let Some((head, rest)) = bytes.split_at_checked(FRAME_OVERHEAD) else {

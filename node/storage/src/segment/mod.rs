@@ -25,6 +25,7 @@
 //! | `walk` | reading and verifying frame by frame |
 //! | `check` | verifying a run of frames, at startup and after a pull |
 //! | `damage` | damaged ranges, and saved copies of them |
+//! | `resumption` | the first intact frame after a damaged range |
 //! | `repair` | rebuilding a damaged segment |
 //! | `scrub` | background search for damage |
 //! | `checkpoint` | making a cut durable, recovery |
@@ -66,6 +67,7 @@ mod references;
 mod removal;
 mod repair;
 mod replica;
+mod resumption;
 mod row_files;
 mod scan;
 mod scrub;

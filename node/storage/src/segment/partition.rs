@@ -19,10 +19,10 @@ use crate::shard_store::SegmentInfo;
 const THIN_INTERVAL: usize = 256 << 10;
 
 /// An entry of the offset index: the start of a batch.
-#[derive(Debug, Clone, Copy)]
-struct Mark {
-    offset: i64,
-    position: u64,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Mark {
+    pub(super) offset: i64,
+    pub(super) position: u64,
 }
 
 /// One segment. `durable ≤ written ≤ bytes`; `pending` holds the frames after `written`, in order.
@@ -49,6 +49,9 @@ pub(super) struct Segment {
     marks: Vec<Mark>,
     /// Whether the index has at most one entry for each [`THIN_INTERVAL`].
     is_thinned: bool,
+    /// The position of each flaw, with the first intact batch after it. A read from an earlier
+    /// index entry would stop at the flaw, so these are never thinned.
+    resumptions: Vec<(u64, Mark)>,
 }
 
 impl Segment {
@@ -111,6 +114,29 @@ impl Segment {
         mark(&mut self.marks, offset, position, interval);
     }
 
+    /// Makes later reads bypass the flaw at this position.
+    pub(super) fn resume_at(&mut self, flaw: u64, resumption: Mark) {
+        self.resumptions.push((flaw, resumption));
+    }
+
+    /// Returns whether the first intact batch after the flaw at this position is known.
+    pub(super) fn resumes_after(&self, flaw: u64) -> bool {
+        self.resumptions.iter().any(|(position, _)| *position == flaw)
+    }
+
+    /// Forgets the flaws of a segment that has been repaired.
+    pub(super) fn forget_flaws(&mut self) {
+        self.resumptions = Vec::new();
+    }
+
+    /// Returns the last known batch that satisfies `is_early`, which must hold for a prefix.
+    fn last_mark(&self, is_early: impl Fn(&Mark) -> bool) -> Mark {
+        let indexed = self.marks[..self.marks.partition_point(&is_early)].last().copied();
+        let resumptions = self.resumptions.iter().map(|(_, mark)| *mark).filter(is_early);
+        let last = resumptions.chain(indexed).max_by_key(|mark| mark.position);
+        last.unwrap_or(Mark { offset: self.base, position: 0 })
+    }
+
     fn interval(&self, configured: usize) -> usize {
         if self.is_thinned { configured.max(THIN_INTERVAL) } else { configured }
     }
@@ -130,9 +156,8 @@ impl Segment {
 
     /// Returns the position and base offset of the last indexed batch at or before `position`.
     pub(super) fn begin_at_or_before(&self, position: u64) -> (u64, i64) {
-        let after = self.marks.partition_point(|mark| mark.position <= position);
-        let mark = after.checked_sub(1).and_then(|at| self.marks.get(at));
-        mark.map_or((0, self.base), |mark| (mark.position, mark.offset))
+        let mark = self.last_mark(|mark| mark.position <= position);
+        (mark.position, mark.offset)
     }
 
     /// Returns the position and offset of the next indexed batch, or of the end of the file.
@@ -144,15 +169,28 @@ impl Segment {
 
     /// Returns the base offset and position of the last indexed batch at or before `offset`.
     pub(super) fn begin_before(&self, offset: i64) -> (i64, u64) {
-        let after = self.marks.partition_point(|mark| mark.offset <= offset);
-        let mark = after.checked_sub(1).and_then(|at| self.marks.get(at));
-        mark.map_or((self.base, 0), |mark| (mark.offset, mark.position))
+        let mark = self.last_mark(|mark| mark.offset <= offset);
+        (mark.offset, mark.position)
     }
 }
 
+/// Adds an entry unless another one is closer than `interval`. After a restart, writes index the
+/// end of a segment before reads have indexed the rest, so it may belong in the middle.
 fn mark(marks: &mut Vec<Mark>, offset: i64, position: u64, interval: usize) {
-    if marks.last().is_none_or(|last| position >= last.position + interval as u64) {
-        marks.push(Mark { offset, position });
+    let at = match marks.last() {
+        Some(last) if position < last.position => {
+            marks.partition_point(|mark| mark.position <= position)
+        }
+        _ => marks.len(),
+    };
+    let new = Mark { offset, position };
+    let are_apart = |earlier: &Mark, later: &Mark| {
+        earlier.offset < later.offset && earlier.position + interval as u64 <= later.position
+    };
+    if marks[..at].last().is_none_or(|before| are_apart(before, &new))
+        && marks.get(at).is_none_or(|after| are_apart(&new, after))
+    {
+        marks.insert(at, new);
     }
 }
 
@@ -345,6 +383,25 @@ mod tests {
         partition.thin_old_indexes();
         assert_eq!(index_lengths(&partition), [4, 4, 4, 256, 0]);
         assert_eq!(partition.segments[2].begin_before(2_048 + 300), (2_048 + 256, 256 * KIB));
+    }
+
+    #[test]
+    fn reads_index_a_segment_whose_end_was_indexed_first() {
+        let mut partition = stored(1);
+        partition.segments[0].saw(1_020, 1_020 * KIB, 4_096);
+        read_all(&mut partition);
+        assert_eq!(index_lengths(&partition), [256]);
+        assert_eq!(partition.segments[0].begin_before(502), (500, 500 * KIB));
+    }
+
+    #[test]
+    fn a_thinned_index_still_bypasses_a_flaw() {
+        let mut partition = stored(1);
+        read_all(&mut partition);
+        let segment = &mut partition.segments[0];
+        segment.resume_at(300 * KIB, Mark { offset: 301, position: 301 * KIB });
+        segment.thin_index();
+        assert_eq!([300, 302, 600].map(|offset| segment.begin_before(offset).0), [256, 301, 512]);
     }
 
     #[test]

@@ -267,6 +267,7 @@ impl Rebuild {
         let mut known = replica.known();
         if let Some(segment) = known.segment_mut(self.key) {
             segment.durable = segment.durable.max(written);
+            segment.forget_flaws();
         }
         known.damaged.remove(&self.key);
         known.given.remove(&self.key);

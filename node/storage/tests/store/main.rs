@@ -23,5 +23,6 @@ mod readers;
 mod reclaim;
 mod references;
 mod removal;
+mod resumption;
 mod sort;
 mod swap;
