@@ -47,29 +47,30 @@ pub(super) async fn run(
     arguments: &UpgradeArguments,
     context: &mut Context<'_>,
 ) -> Result<Exit> {
-    if arguments.finish {
-        admin.finish_upgrade().await?;
-    }
+    let activated = if arguments.finish { admin.finish_upgrade().await? } else { Vec::new() };
     let done = arguments.finish.then_some("the command finished the upgrade");
     let described = admin.describe_upgrade().await;
-    let reported = reported(described.map_err(|error| Failure::from(error).after(done))?);
-    context.out.either(&reported, shown)?;
+    let described = described.map_err(|error| Failure::from(error).after(done))?;
+    context.out.either(&reported(described, &activated), shown)?;
     Ok(Exit::Done)
 }
 
-fn reported(upgrade: UpgradeDescription) -> UpgradeOutput {
+/// Counts the features in `activated` as active, because the node that describes the upgrade may
+/// not have applied their activation yet.
+fn reported(upgrade: UpgradeDescription, activated: &[String]) -> UpgradeOutput {
     let node = |program| {
         let NodeProgram { node_id, alive, version, features, needed_features } = program;
         UpgradeNode { node_id, alive, version, features, needed_features }
     };
     let feature = |feature| {
         let ClusterFeature { name, summary, supported, active } = feature;
-        Feature { name, summary, supported, active }
+        Feature { active: active || activated.contains(&name), name, summary, supported }
     };
+    let features: Vec<_> = upgrade.features.into_iter().map(feature).collect();
     UpgradeOutput {
-        finished: upgrade.features.iter().all(|feature| feature.active),
+        finished: features.iter().all(|feature| feature.active),
         nodes: upgrade.nodes.into_iter().map(node).collect(),
-        features: upgrade.features.into_iter().map(feature).collect(),
+        features,
     }
 }
 
@@ -115,16 +116,23 @@ fn next_step(reported: &UpgradeOutput) -> &'static str {
 mod tests {
     use super::*;
 
-    fn upgrade(supported: bool, active: bool) -> UpgradeOutput {
+    fn upgrade(supported: bool, active: bool, activated: &[String]) -> UpgradeOutput {
         let (name, summary) = ("a".to_owned(), "better".to_owned());
         let feature = ClusterFeature { name, summary, supported, active };
-        reported(UpgradeDescription { nodes: Vec::new(), features: vec![feature] })
+        reported(UpgradeDescription { nodes: Vec::new(), features: vec![feature] }, activated)
     }
 
     #[test]
     fn the_next_step_is_named_for_each_stage_of_an_upgrade() {
-        assert!(shown(&upgrade(false, false)).ends_with("rolled back to its old version."));
-        assert!(shown(&upgrade(true, false)).contains("waymark cluster upgrade --finish"));
-        assert!(shown(&upgrade(true, true)).contains("finished"));
+        assert!(shown(&upgrade(false, false, &[])).ends_with("rolled back to its old version."));
+        assert!(shown(&upgrade(true, false, &[])).contains("waymark cluster upgrade --finish"));
+        assert!(shown(&upgrade(true, true, &[])).contains("finished"));
+    }
+
+    #[test]
+    fn an_upgrade_is_shown_as_finished_even_if_the_node_that_describes_it_lags() {
+        let reported = upgrade(true, false, &["a".to_owned()]);
+        assert!(reported.finished && reported.features[0].active);
+        assert!(!shown(&reported).contains("rolled back"));
     }
 }
