@@ -102,6 +102,13 @@ async fn the_advice_for_corruption_without_a_peer_loses_only_the_corrupt_batch()
         machines.run(&format!("{read} | diff - <({})", values(20, next + 9)));
     }
 
+    machines.run("waymark group alter workers --set share.auto.offset.reset=earliest");
+    for group in ["--group readers", "--share workers"] {
+        // With --count, a share fetch would not ask for the corrupt records.
+        let read = format!("head -n 10 <(timeout 60 waymark consume orders {group} 2> notes)");
+        machines.run(&format!("{read} > read; kill $!; {} | diff - read", values(0, 9)));
+    }
+
     machines.expect("waymark cluster health || true", 0, "which ends before offset 50");
     machines.run("waymark topic delete-records orders --partition 0 --before 50");
     machines.run("waymark cluster health --wait 60s; waymark cluster backup after");

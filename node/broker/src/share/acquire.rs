@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use waymark_node_state::share::intersection;
-use waymark_proto::failure::{Failure, Result};
+use waymark_proto::failure::{Failure, FailureCode, Result};
 
 use super::ShareWork;
 use super::availability::{ShareView, push_range};
@@ -104,8 +104,13 @@ impl ReservedRecords {
             Self { leader: Arc::clone(leader), epoch, records: AcquiredRecords::default() };
         let outcome = reserved.fill(shares, leader, member, room).await;
         let has_records = !reserved.records.ranges.is_empty();
+        // The next fetch begins at the records that cannot be read, and reports the cause.
+        let only_rest_is_unread = |error: &ShareReadError| match error {
+            ShareReadError::Loading(_) => true,
+            ShareReadError::Failed(failure) => failure.code == FailureCode::RangeDamaged,
+        };
         match outcome {
-            Err(ShareReadError::Loading(_)) if has_records => Ok(Some(reserved)),
+            Err(error) if has_records && only_rest_is_unread(&error) => Ok(Some(reserved)),
             outcome => outcome.map(|()| has_records.then_some(reserved)),
         }
     }

@@ -64,17 +64,25 @@ struct Retry {
     pause: Duration,
     /// The peers that were silent when the repair failed.
     silent: Vec<NodeId>,
+    /// The number of damaged ranges that were known then.
+    ranges: usize,
 }
 
 impl Retry {
-    fn after(pause: Duration, others: impl Iterator<Item = NodeId>, peers: &Peers) -> Self {
+    fn after(
+        pause: Duration,
+        ranges: usize,
+        others: impl Iterator<Item = NodeId>,
+        peers: &Peers,
+    ) -> Self {
         let silent = others.filter(|node| !peers.heard_within(*node, SILENCE)).collect();
-        Self { at: Instant::now() + pause, pause, silent }
+        Self { at: Instant::now() + pause, pause, silent, ranges }
     }
 
-    /// Whether a silent peer is back. It may have the bytes, so the backoff starts anew.
-    fn is_outdated(&self, peers: &Peers) -> bool {
-        self.silent.iter().any(|node| peers.heard_within(*node, SILENCE))
+    /// Whether the backoff starts anew: a silent peer that is back may have the bytes, and a new
+    /// range blocks intact records until it is narrowed.
+    fn is_outdated(&self, ranges: usize, peers: &Peers) -> bool {
+        ranges > self.ranges || self.silent.iter().any(|node| peers.heard_within(*node, SILENCE))
     }
 }
 
@@ -90,7 +98,9 @@ pub(crate) async fn repair_damage(context: &NodeContext) {
                 damaged.entry(segment).or_default().push(range);
             }
         }
-        later.retain(|segment, retry| damaged.contains_key(segment) && !retry.is_outdated(peers));
+        later.retain(|segment, retry| {
+            damaged.get(segment).is_some_and(|ranges| !retry.is_outdated(ranges.len(), peers))
+        });
         for (segment, ranges) in damaged {
             if later.get(&segment).is_some_and(|retry| retry.at > Instant::now()) {
                 continue;
@@ -105,7 +115,10 @@ pub(crate) async fn repair_damage(context: &NodeContext) {
                     let file = ranges.first().map(|range| range.path.as_str()).unwrap_or_default();
                     let pause = later.get(&segment).map_or(FIRST_PAUSE, |retry| retry.pause * 2);
                     let pause = pause.min(LONGEST_PAUSE);
-                    later.insert(segment, Retry::after(pause, network.others(), peers));
+                    later.insert(
+                        segment,
+                        Retry::after(pause, ranges.len(), network.others(), peers),
+                    );
                     tracing::warn!(
                         shard = %segment.shard, partition = %segment.key.at, file, %error, again_after = ?pause,
                         "corrupt records cannot be repaired yet"
@@ -180,16 +193,17 @@ mod tests {
     use crate::network::HeartbeatInfo;
 
     #[tokio::test(start_paused = true)]
-    async fn a_backoff_ends_when_a_silent_peer_is_back() {
+    async fn a_backoff_ends_when_a_silent_peer_is_back_or_more_damage_is_found() {
         let peers = Peers::default();
         let hear = |node| peers.record(NodeId(node), HeartbeatInfo::default());
         hear(3);
         sleep(2 * SILENCE).await;
         hear(2);
-        let retry = Retry::after(LONGEST_PAUSE, [2, 3].map(NodeId).into_iter(), &peers);
+        let retry = Retry::after(LONGEST_PAUSE, 1, [2, 3].map(NodeId).into_iter(), &peers);
         hear(2);
-        assert!(!retry.is_outdated(&peers), "node 2 has answered that it lacks the bytes");
+        assert!(!retry.is_outdated(1, &peers), "node 2 has answered that it lacks the bytes");
+        assert!(retry.is_outdated(2, &peers));
         hear(3);
-        assert!(retry.is_outdated(&peers));
+        assert!(retry.is_outdated(1, &peers));
     }
 }
