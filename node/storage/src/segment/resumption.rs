@@ -32,7 +32,7 @@ impl ReplicaStore {
         for range in ranges {
             let Some((before, known)) = self.marks_around(key, range.from_byte) else { continue };
             let Ok(file) = self.open_segment(key, OpenMode::Read).await else { return };
-            let search = Search { file, generation: key.generation, known };
+            let search = FrameSearch { file, generation: key.generation, known };
             let flaw = search.last_reached(before, range.from_byte).await;
             self.note_resumption(range, flaw, search.resumption(flaw).await);
         }
@@ -68,13 +68,13 @@ impl ReplicaStore {
 }
 
 /// A search in one segment, which ends at a known batch or at the end of the file.
-struct Search {
+struct FrameSearch {
     file: Arc<dyn DiskFile>,
     generation: u64,
     known: Mark,
 }
 
-impl Search {
+impl FrameSearch {
     fn frames(&self, from: Mark, to: u64) -> FrameReader {
         let (first, generation) = (Some(from.offset), self.generation);
         let run = FrameRun { from: from.position, to, first, generation };

@@ -33,7 +33,7 @@ async fn batches(shard: &ShardStore, at: TopicPartition) -> Vec<Option<Bytes>> {
 }
 
 /// Changes the segment of a stopped replica, and returns the offsets that are reported as damaged
-/// after its start. Exactly those must be refused, and all others must be read as they were written.
+/// after its start. Exactly those must be refused, and all others must be read as written.
 fn damaged_offsets(corrupt: impl FnOnce(&mut Vec<u8>)) -> Vec<(i64, i64)> {
     simulated(async {
         let disk = SimDisk::new(1);
