@@ -79,8 +79,8 @@ impl Retry {
         Self { at: Instant::now() + pause, pause, silent, ranges }
     }
 
-    /// Whether the backoff starts anew: a silent peer that is back may have the bytes, and a new
-    /// range blocks intact records until it is narrowed.
+    /// Whether the backoff starts again. A peer that was unreachable may have the bytes, and a new
+    /// corrupt range blocks intact records until it is narrowed.
     fn is_outdated(&self, ranges: usize, peers: &Peers) -> bool {
         ranges > self.ranges || self.silent.iter().any(|node| peers.heard_within(*node, SILENCE))
     }
