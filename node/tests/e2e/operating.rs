@@ -63,7 +63,7 @@ const RUN_AS_TEXT: [(&str, usize); 6] = [
 
 /// The first lines of the blocks that are not run, and the commands in the text that are not, each
 /// with the reason. A final `…` stands for the rest of the line.
-const NOT_RUN: [(&str, &str); 30] = [
+const NOT_RUN: [(&str, &str); 31] = [
     ("docker build …", "it needs Docker"),
     ("docker run …", "it needs Docker"),
     ("docker compose …", "it needs Docker"),
@@ -85,6 +85,7 @@ const NOT_RUN: [(&str, &str); 30] = [
     ("waymark dev", "the text only names it"),
     ("waymark produce", "the text only names it"),
     ("waymark topic delete-records", "the text only names it"),
+    ("waymark cluster backup", "the text only names it; the tests of backups run it"),
     ("waymark recover", "the text only names it; the blocks on lost disks run it"),
     ("waymark cluster declare-lost …", "it needs a shard without a majority; other tests run it"),
     ("waymark cluster recommission NODE", "it needs a removed node; the tests of scaling run it"),

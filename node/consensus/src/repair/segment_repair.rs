@@ -193,7 +193,7 @@ mod tests {
     use crate::network::HeartbeatInfo;
 
     #[tokio::test(start_paused = true)]
-    async fn a_backoff_ends_when_a_silent_peer_is_back_or_more_damage_is_found() {
+    async fn a_backoff_ends_when_a_silent_peer_is_back() {
         let peers = Peers::default();
         let hear = |node| peers.record(NodeId(node), HeartbeatInfo::default());
         hear(3);
@@ -202,8 +202,14 @@ mod tests {
         let retry = Retry::after(LONGEST_PAUSE, 1, [2, 3].map(NodeId).into_iter(), &peers);
         hear(2);
         assert!(!retry.is_outdated(1, &peers), "node 2 has answered that it lacks the bytes");
-        assert!(retry.is_outdated(2, &peers));
         hear(3);
         assert!(retry.is_outdated(1, &peers));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_backoff_ends_when_another_corrupt_range_is_found() {
+        let peers = Peers::default();
+        let retry = Retry::after(LONGEST_PAUSE, 1, std::iter::empty(), &peers);
+        assert_eq!([1, 2].map(|ranges| retry.is_outdated(ranges, &peers)), [false, true]);
     }
 }
