@@ -17,6 +17,10 @@ import (
 const (
 	offsetClients    = 16
 	callersPerClient = 16
+	// The groups start at so many different offsets.
+	startOffsets = 100
+	// The logs have records for so many rounds of commitAll.
+	laterRounds = 100
 )
 
 // storedGroups commits and reads the offsets of the groups that -groups counts.
@@ -42,7 +46,7 @@ func groupName(group int) string {
 }
 
 func offsetOf(group int, partition int32, round int) int64 {
-	return int64(group%1000 + int(partition) + round)
+	return int64((group+int(partition))%startOffsets + round)
 }
 
 // commit sets a group's offset in every partition. Each round uses another client, so that Waymark cannot fold their history.
@@ -118,9 +122,22 @@ func forEachGroup(work func(group int) error) figures {
 	return figures{"per_second": float64(*groups) / time.Since(start).Seconds(), "max_ms": milliseconds(slowest), "failed": float64(failed)}
 }
 
+// fillLogs writes a record for every offset that the groups will commit, because Waymark reports offsets beyond the end of a log.
+func fillLogs() {
+	producer := connect(kgo.DefaultProduceTopic(*topic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	defer producer.Close()
+	for partition := range int32(*partitions) {
+		for range startOffsets + *rounds + laterRounds {
+			producer.Produce(ctx, &kgo.Record{Partition: partition}, func(_ *kgo.Record, err error) { must("writing a record", err) })
+		}
+	}
+	must("writing the last records", producer.Flush(ctx))
+}
+
 // storeOffsets returns the figures of the last round, with the failures of all rounds.
 func storeOffsets() (last figures) {
 	createTopic(*topic, *partitions)
+	fillLogs()
 	stored := connectGroups()
 	// Kafka creates its topic of offsets at the first commit.
 	await("the first commit", func() error { return stored.commit(0, 0) })
