@@ -1,5 +1,6 @@
 //! Offsets from which no consumer can read are shown as problems, and no undo stores one.
 
+use futures::future::try_join_all;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Program, eventually};
@@ -62,6 +63,24 @@ async fn an_offset_beyond_the_end_is_a_problem_and_the_history_keeps_what_it_ski
     prints(&cluster, "group lag billing", "lag 160 ").await;
     prints(&cluster, "group history billing", "records 10 to 899 are skipped").await;
     assert_eq!(cluster.run("group history billing").matches("out of range").count(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_group_gets_its_note_when_many_commit_beyond_the_end_at_once() {
+    let cluster = ten_records().await;
+    let admin = cluster.client().await.admin();
+    let groups: Vec<String> = (0..200).map(|number| format!("group-{number}")).collect();
+    let commits =
+        groups.iter().map(|group| admin.commit_group_offsets(group, [(("orders", 0), 900)]));
+    try_join_all(commits).await.unwrap();
+    for group in &groups {
+        eventually(&format!("{group} has its note"), async || {
+            let history = admin.group_offset_history(group, &[], None).await.unwrap();
+            let is_noted = history.changes[0].note.contains("records 10 to 899 are skipped");
+            if is_noted { Ok(()) } else { Err(history) }
+        })
+        .await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

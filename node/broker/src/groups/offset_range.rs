@@ -28,7 +28,7 @@ const BURST: Duration = Duration::from_secs(2);
 /// The time after which the leaders are asked again.
 const RECHECK: Duration = Duration::from_millis(250);
 const ANSWER_TIME: Duration = Duration::from_secs(1);
-/// The most groups that wait for a check, and the most that get notes after one check.
+/// The most groups that wait for a check or for notes, and the most that get notes after one check.
 const MOST_WAITING: usize = 20_000;
 const GROUPS_AT_ONCE: usize = 32;
 /// So many checks may wait for their second look.
@@ -99,6 +99,29 @@ impl Suspect {
     }
 }
 
+/// The suspects that wait for their notes, by group. They are not checked again while they wait,
+/// so the cost of a check does not grow with their number.
+#[derive(Debug, Default)]
+struct WaitingSuspects(BTreeMap<String, BTreeMap<TopicPartition, Suspect>>);
+
+impl WaitingSuspects {
+    /// Adds a group's suspects, each of which replaces an earlier one of its partition.
+    fn add(&mut self, group: String, suspects: Vec<Suspect>) {
+        if self.0.len() < MOST_WAITING || self.0.contains_key(&group) {
+            let by_partition = suspects.into_iter().map(|suspect| (suspect.at, suspect));
+            self.0.entry(group).or_default().extend(by_partition);
+        }
+    }
+
+    /// Removes and returns the suspects of the groups that get notes next.
+    fn take_next(&mut self) -> Vec<(String, Vec<Suspect>)> {
+        let groups = std::iter::from_fn(|| self.0.pop_first()).take(GROUPS_AT_ONCE);
+        groups
+            .map(|(group, all)| (group, all.into_values().take(NOTES_PER_ENTRY).collect()))
+            .collect()
+    }
+}
+
 impl Coordination {
     /// Has offsets that were just committed compared with their logs.
     pub(super) fn check_offsets(
@@ -138,7 +161,7 @@ impl Coordination {
         );
     }
 
-    /// Takes the unchecked offsets, and returns those outside of their logs for some of the groups.
+    /// Takes the unchecked offsets, and returns those outside of their logs, by group.
     async fn suspects(&self) -> Vec<(String, Vec<Suspect>)> {
         let unchecked = std::mem::take(&mut *self.unchecked.by_group.lock());
         if !self.core.is_active(Feature::OffsetNotes) {
@@ -161,12 +184,7 @@ impl Coordination {
         for (group, offsets) in unchecked {
             let suspects: Vec<Suspect> =
                 offsets.into_iter().filter_map(suspect).take(NOTES_PER_ENTRY).collect();
-            if found.len() == GROUPS_AT_ONCE {
-                // A commit since then is newer, and its offset must stay.
-                let is_waiting = self.unchecked.by_group.lock().contains_key(&group);
-                let later = suspects.iter().filter(|_| !is_waiting);
-                self.check_offsets(&group, later.map(|suspect| (suspect.at, suspect.offset)));
-            } else if !suspects.is_empty() {
+            if !suspects.is_empty() {
                 found.push((group, suspects));
             }
         }
@@ -209,9 +227,15 @@ pub(super) async fn run(coordination: &Coordination) {
     let (sender, mut receiver) = mpsc::channel(WAITING_ROUNDS);
     let find = async {
         let (started, mut due) = (Instant::now(), Duration::ZERO);
+        let mut waiting = WaitingSuspects::default();
         loop {
-            coordination.unchecked.arrived.notified().await;
-            let found = coordination.suspects().await;
+            if waiting.0.is_empty() {
+                coordination.unchecked.arrived.notified().await;
+            }
+            for (group, suspects) in coordination.suspects().await {
+                waiting.add(group, suspects);
+            }
+            let found = waiting.take_next();
             if !found.is_empty() {
                 let _the_receiver_lives_as_long = sender.send((Instant::now(), found)).await;
             }
