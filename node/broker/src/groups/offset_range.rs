@@ -5,7 +5,7 @@
 //! Only a partition's leader knows the end of the log, and no commit should wait for that. So a
 //! background task asks the leaders right after a commit, for many commits at once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -56,6 +56,8 @@ struct Suspect {
     at: TopicPartition,
     offset: i64,
     log: Position,
+    /// When the leader was asked. Later commits of the same offset may have met another log.
+    checked_ms: i64,
 }
 
 impl Suspect {
@@ -72,7 +74,9 @@ impl Suspect {
             fact.after.is_some_and(|after| if is_beyond { after > end } else { after < start })
         };
         let has_note = |fact: &&LedgerFact| fact.note.starts_with(OUT_OF_RANGE);
-        let newest = facts.iter().rposition(|fact| fact.after == Some(self.offset))?;
+        let newest = facts.iter().rposition(|fact| {
+            fact.after == Some(self.offset) && fact.first_time_ms <= self.checked_ms
+        })?;
         let outside = || facts[..=newest].iter().rev().take_while(is_outside);
         // Earlier offsets that are below the start now may have been fine in their time.
         let fact = if is_beyond { outside().last()? } else { &facts[newest] };
@@ -102,20 +106,28 @@ impl Suspect {
 /// The suspects that wait for their notes, by group. They are not checked again while they wait,
 /// so the cost of a check does not grow with their number.
 #[derive(Debug, Default)]
-struct WaitingSuspects(BTreeMap<String, BTreeMap<TopicPartition, Suspect>>);
+struct WaitingSuspects {
+    by_group: BTreeMap<String, BTreeMap<TopicPartition, Suspect>>,
+    /// The groups in the order of their arrival, so that none waits behind later ones.
+    order: VecDeque<String>,
+}
 
 impl WaitingSuspects {
     /// Adds a group's suspects, each of which replaces an earlier one of its partition.
     fn add(&mut self, group: String, suspects: Vec<Suspect>) {
-        if self.0.len() < MOST_WAITING || self.0.contains_key(&group) {
-            let by_partition = suspects.into_iter().map(|suspect| (suspect.at, suspect));
-            self.0.entry(group).or_default().extend(by_partition);
+        let by_partition = suspects.into_iter().map(|suspect| (suspect.at, suspect));
+        if let Some(known) = self.by_group.get_mut(&group) {
+            known.extend(by_partition);
+        } else if self.order.len() < MOST_WAITING {
+            self.by_group.insert(group.clone(), by_partition.collect());
+            self.order.push_back(group);
         }
     }
 
     /// Removes and returns the suspects of the groups that get notes next.
     fn take_next(&mut self) -> Vec<(String, Vec<Suspect>)> {
-        let groups = std::iter::from_fn(|| self.0.pop_first()).take(GROUPS_AT_ONCE);
+        let next = self.order.drain(..self.order.len().min(GROUPS_AT_ONCE));
+        let groups = next.filter_map(|group| self.by_group.remove_entry(&group));
         groups
             .map(|(group, all)| (group, all.into_values().take(NOTES_PER_ENTRY).collect()))
             .collect()
@@ -167,6 +179,7 @@ impl Coordination {
         if !self.core.is_active(Feature::OffsetNotes) {
             return Vec::new();
         }
+        let checked_ms = self.core.env.clock.now_ms();
         // For an offset beyond the end, a leader reads nothing from its disk.
         let asked: BTreeSet<_> =
             unchecked.values().flat_map(Offsets::keys).map(|at| (*at, i64::MAX)).collect();
@@ -178,6 +191,7 @@ impl Coordination {
                 at,
                 offset,
                 log,
+                checked_ms,
             })
         };
         let mut found = Vec::new();
@@ -229,7 +243,7 @@ pub(super) async fn run(coordination: &Coordination) {
         let (started, mut due) = (Instant::now(), Duration::ZERO);
         let mut waiting = WaitingSuspects::default();
         loop {
-            if waiting.0.is_empty() {
+            if waiting.order.is_empty() {
                 coordination.unchecked.arrived.notified().await;
             }
             for (group, suspects) in coordination.suspects().await {
@@ -259,4 +273,69 @@ pub(super) async fn run(coordination: &Coordination) {
         }
     };
     futures::join!(find, confirm);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use waymark_node_state::groups::ChangeKind;
+    use waymark_proto::ids::{PartitionId, TopicId};
+
+    use super::*;
+
+    /// Offset 20, in a log that ended at 10 when it was checked at time 100.
+    fn suspect() -> Suspect {
+        let log = Position {
+            leader_epoch: 0,
+            log_start: 0,
+            high_watermark: 10,
+            append_time_ms: None,
+            loss_in_ms: None,
+            held: false,
+            hidden: 0,
+            hidden_below_start: 0,
+            epoch_of_offset: None,
+        };
+        let at = TopicPartition { topic: TopicId([1; 16]), partition: PartitionId(0) };
+        Suspect { at, offset: 20, log, checked_ms: 100 }
+    }
+
+    fn commit((sequence, (offset, time_ms)): (u64, (i64, i64))) -> LedgerFact {
+        LedgerFact {
+            sequence,
+            time_ms,
+            first_time_ms: time_ms,
+            count: 1,
+            before: None,
+            after: Some(offset),
+            kind: ChangeKind::Commit,
+            cause: 0,
+            actor: Arc::default(),
+            generation: 0,
+            note: String::new(),
+        }
+    }
+
+    #[test]
+    fn a_commit_that_came_after_the_check_gets_no_note_for_it() {
+        let commits = [(20, 90), (10, 110), (15, 120), (20, 130)];
+        let facts: Vec<_> = (0..).zip(commits).map(commit).collect();
+        let noted = |facts| suspect().note(facts, Some(125)).map(|note| note.sequence);
+        assert_eq!(noted(&facts), Some(0));
+        assert_eq!(noted(&facts[2..]), None, "the group was deleted and created again");
+    }
+
+    #[test]
+    fn groups_that_keep_committing_do_not_overtake_a_waiting_one() {
+        let mut waiting = WaitingSuspects::default();
+        let add_busy = |waiting: &mut WaitingSuspects| {
+            (0..GROUPS_AT_ONCE).for_each(|n| waiting.add(format!("a{n}"), vec![suspect()]));
+        };
+        add_busy(&mut waiting);
+        waiting.add("z".to_owned(), vec![suspect()]);
+        assert_eq!(waiting.take_next().len(), GROUPS_AT_ONCE);
+        add_busy(&mut waiting);
+        assert_eq!(waiting.take_next()[0].0, "z");
+    }
 }
