@@ -9,6 +9,7 @@ import sys
 import threading
 import time
 from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -299,3 +300,21 @@ def test_a_module_that_connects_at_import_never_reaches_the_developers_cluster(
 def test_a_long_poll_ends_at_its_timeout_with_an_empty_page(waymark_app: waymark.App) -> None:
     waymark_app.create_topic("orders")
     assert waymark_app.read("orders", wait_ms=60_000, timeout=5).records == []
+
+
+def test_a_handler_that_would_never_run_its_body_is_refused(waymark_app: waymark.App) -> None:
+    def bill(_: object) -> Iterator[None]:
+        yield
+
+    async def bill_later(_: object) -> AsyncIterator[None]:
+        yield
+
+    async def run_with_asyncio() -> None:
+        async with waymark.aio.connect() as app:
+            await app.run_worker("orders", bill_later, group="billing", idle_seconds=1)  # type: ignore[arg-type]
+
+    waymark_app.create_topic("orders")
+    with pytest.raises(TypeError, match="yield"):
+        waymark_app.run_subscriber("orders", bill, group="billing", idle_seconds=1)
+    with pytest.raises(TypeError, match="yield"):
+        asyncio.run(run_with_asyncio())

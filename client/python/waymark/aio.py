@@ -17,7 +17,7 @@ from typing import Any, Self, cast, overload
 from . import app, queue, subscription
 from .admin import Lag, TopicConfig
 from .app import Topics
-from .handlers import Dispatcher, check_concurrency
+from .handlers import Dispatcher, check_handler
 from .holds import Hold
 from .member import MAX_PROCESSING_SECONDS, MemberOptions
 from .records import Data, Headers, Message, Page, Placement, Writable, decode
@@ -226,7 +226,7 @@ class App:
         timeout: float | None = None,
     ) -> None:
         """To cancel it stops it cleanly, as SIGTERM does: the running handlers finish first."""
-        check_concurrency(concurrency)
+        check_handler(handler, concurrency)
         options = MemberOptions(idle_seconds, max_processing_seconds, wait_for_topics, timeout)
         join = partial(self._blocking._join_for_handler, topics, group, concurrency, from_latest, options)
         await _run(await _join(join), handler, concurrency)
@@ -244,7 +244,7 @@ class App:
         timeout: float | None = None,
     ) -> None:
         """To cancel it stops it cleanly, as SIGTERM does: the running handlers finish first."""
-        check_concurrency(concurrency)
+        check_handler(handler, concurrency)
         options = MemberOptions(idle_seconds, max_processing_seconds, wait_for_topics, timeout)
         member = await _join(partial(self._blocking._join_queue, [topics], group, concurrency, options))
         await _run(member, lambda job: handler(_job_of(job)), concurrency)

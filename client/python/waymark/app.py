@@ -19,7 +19,7 @@ from . import admin, isolation
 from .admin import Lag, TopicConfig
 from .connection import Connection
 from .errors import OutcomeUnknown
-from .handlers import MOST_CONCURRENCY, Dispatcher, check_concurrency
+from .handlers import MOST_CONCURRENCY, Dispatcher, check_handler
 from .member import MAX_PROCESSING_SECONDS, Member, MemberOptions
 from .publisher import Call, Publisher
 from .queue import Job, Queue
@@ -172,7 +172,7 @@ class App:
         A record is acknowledged when the handler returns, and handed back when it raises. Records with the same key
         are handled one at a time, in order.
         """
-        _check_handler(handler, concurrency)
+        _check_plain_handler(handler, concurrency)
         options = MemberOptions(idle_seconds, max_processing_seconds, wait_for_topics, timeout)
         _run(self._join_for_handler(topics, group, concurrency, from_latest, options), handler, concurrency)
 
@@ -192,7 +192,7 @@ class App:
 
         A job is accepted when the handler returns, and released with the error when it raises.
         """
-        _check_handler(handler, concurrency)
+        _check_plain_handler(handler, concurrency)
         options = MemberOptions(idle_seconds, max_processing_seconds, wait_for_topics, timeout)
         _run(self._join_queue([topics], group, concurrency, options), handler, concurrency)
 
@@ -350,8 +350,8 @@ class App:
         return self._states.setdefault(key, ProcessState(Connection(settings)))
 
 
-def _check_handler(handler: object, concurrency: int) -> None:
-    check_concurrency(concurrency)
+def _check_plain_handler(handler: object, concurrency: int) -> None:
+    check_handler(handler, concurrency)
     if not callable(handler) or inspect.iscoroutinefunction(handler):
         raise TypeError("the handler must be a plain function: for an async one, use waymark.aio")
 

@@ -1,5 +1,6 @@
 """Calls one function for the records of a member, several at a time, and one at a time for each key."""
 
+import inspect
 import math
 import time
 from collections.abc import Callable, Hashable
@@ -17,7 +18,9 @@ MOST_CONCURRENCY = 1000
 STARTING = "starting"
 
 
-def check_concurrency(concurrency: int) -> None:
+def check_handler(handler: object, concurrency: int) -> None:
+    if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
+        raise TypeError("the handler must not contain `yield`, because calling it would not run its body")
     if not isinstance(concurrency, int) or not 1 <= concurrency <= MOST_CONCURRENCY:
         raise ValueError(f"concurrency is a whole number from 1 to {MOST_CONCURRENCY}, not {concurrency!r}")
 

@@ -4,7 +4,7 @@ import { createTopic, type CreateTopicOptions, type Lag, lag } from './admin.js'
 import { Connection } from './connection.js';
 import { type CallOptions, checkDuration, within } from './deadline.js';
 import { OutcomeUnknown, WaymarkError } from './errors.js';
-import { checkHandler, Dispatcher, type Handler, MOST_CONCURRENCY } from './handlers.js';
+import { checkedConcurrency, Dispatcher, type Handler, MOST_CONCURRENCY } from './handlers.js';
 import type { RunOptions, RunSubscriberOptions, Source } from './handlers.js';
 import type { Member } from './member.js';
 import { Publisher } from './publisher.js';
@@ -56,8 +56,7 @@ export class App implements AsyncDisposable {
    * handled one at a time, in order.
    */
   async runSubscriber(topics: Topics, handler: Handler<Delivery>, options: RunSubscriberOptions): Promise<void> {
-    const { concurrency = 1 } = options;
-    checkHandler(handler, concurrency);
+    const concurrency = checkedConcurrency(handler, options);
     const minWindow = Math.min(RECORDS_PER_HANDLER * concurrency, MOST_CONCURRENCY);
     const settings = { ...options, writer: undefined };
     await this.#run(new Subscription(this.#connection, [topics].flat(), settings, minWindow), handler, options);
@@ -68,8 +67,7 @@ export class App implements AsyncDisposable {
    * A job is accepted when the handler returns, and released with the error when it throws.
    */
   async runWorker(topics: Topics, handler: Handler<Job>, options: RunOptions): Promise<void> {
-    const { concurrency = 1 } = options;
-    checkHandler(handler, concurrency);
+    const concurrency = checkedConcurrency(handler, options);
     const settings = { ...options, window: concurrency };
     await this.#run(new Queue(this.#connection, [topics].flat(), settings), handler, options);
   }

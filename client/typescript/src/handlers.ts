@@ -32,11 +32,15 @@ export const MOST_CONCURRENCY = 1000;
 const HANG_CHECK_MS = 1000;
 const running = new Set<Member>();
 
-export function checkHandler(handler: unknown, concurrency: number): void {
+/** Checks the arguments of `runSubscriber` or `runWorker`, and returns how many handlers may run at a time. */
+export function checkedConcurrency(handler: unknown, options: RunOptions | undefined): number {
   if (typeof handler !== 'function') throw new TypeError('the second argument must be the handler, a function');
+  if (!options) throw new TypeError("the third argument must be the options, such as { group: 'billing' }");
+  const { concurrency = 1 } = options;
   if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > MOST_CONCURRENCY) {
     throw new TypeError(`concurrency must be a whole number from 1 to ${MOST_CONCURRENCY}, not ${concurrency}`);
   }
+  return concurrency;
 }
 
 function stopAll(): void {

@@ -70,6 +70,7 @@ export abstract class Member implements AsyncDisposable {
     options: MemberOptions,
   ) {
     checkDuration('maxProcessingMs', options.maxProcessingMs);
+    if (options.idleMs !== 0) checkDuration('idleMs', options.idleMs);
     this.#options = { ...options };
     this.#awaitsTopics = options.waitForTopics ?? opening.method.name !== 'Work';
   }

@@ -111,4 +111,6 @@ test('a final status ends the run with its error, and idleness or an early abort
   await app.runWorker('jobs', () => {}, { group, idleMs: 50 });
   await app.runWorker('jobs', () => {}, { group, signal: AbortSignal.abort() });
   await assert.rejects(app.runWorker('jobs', () => {}, { group, concurrency: 0 }), /concurrency/);
+  await assert.rejects(app.runWorker('jobs', () => {}, { group, idleMs: '500' as never }), /idleMs must be a number/);
+  await assert.rejects(app.runSubscriber('orders', () => {}, undefined as never), /third argument/);
 });
