@@ -41,9 +41,14 @@ impl Cause {
     fn about_members(self) -> Option<&'static str> {
         Some(match self {
             Self::Created => "nothing to do",
-            Self::Joined | Self::Left => {
+            Self::Joined => {
                 "nothing to do: this was a planned change, and the partitions that moved were \
                  handed over without reprocessing"
+            }
+            Self::Left => {
+                "nothing to do if this was a planned change, which hands partitions over without \
+                 reprocessing. A subscriber of the application API also leaves when it crashes, \
+                 so check its log if nobody stopped it"
             }
             Self::Away => {
                 "nothing to do if the member is restarting: its partitions stay reserved for it \
