@@ -1,7 +1,7 @@
 //! Serves a stream of `Work` as one member of a share group, and renews the locks of its jobs. No
 //! step waits for the caller. A job counts as failed only if the caller may be to blame.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, OptionFuture};
@@ -72,6 +72,7 @@ async fn serve(start: StreamStart<v1::WorkRequest>, out: &mut DeliveryStream) ->
 /// A job that was sent to the caller, and has no outcome yet.
 struct HeldJob {
     job: JobAck,
+    topic: String,
     /// The time of its delivery, or of the caller's last renewal.
     since: Instant,
     /// `None` if its lock cannot be renewed.
@@ -93,8 +94,11 @@ struct WorkerStream {
     /// The results that the caller has yet to get.
     settled: v1::Settled,
     drain: Option<Drain>,
-    /// The caller accepts a recall, and has not had the one with which a drain begins.
-    awaits_recall: bool,
+    accepts_recalls: bool,
+    /// The caller has had the recall of all partitions with which a drain begins.
+    has_recalled_all: bool,
+    /// The topic and number of each partition that must be recalled because it has lost a lock.
+    recalls: BTreeSet<(String, i32)>,
     /// When the caller hears of its join at the latest. `None` until the group has answered.
     announce_by: Option<Instant>,
     has_announced: bool,
@@ -116,7 +120,9 @@ impl WorkerStream {
             renewals: FuturesUnordered::new(),
             settled: v1::Settled::default(),
             drain: None,
-            awaits_recall: accepts_recalls,
+            accepts_recalls,
+            has_recalled_all: false,
+            recalls: BTreeSet::new(),
             announce_by: None,
             has_announced: false,
             has_failed: false,
@@ -183,7 +189,11 @@ impl WorkerStream {
     }
 
     fn is_recall_due(&self) -> bool {
-        self.awaits_recall && self.drain.is_some()
+        self.must_recall_all() || !self.recalls.is_empty()
+    }
+
+    fn must_recall_all(&self) -> bool {
+        self.accepts_recalls && self.drain.is_some() && !self.has_recalled_all
     }
 
     fn unreported(&self) -> usize {
@@ -241,6 +251,7 @@ impl WorkerStream {
     }
 
     fn note_renewed(&mut self, renewed: SettledJobs) {
+        self.recall_lost(&renewed);
         for (outcome, result) in renewed {
             // The lock has ended, or the group forbids renewals.
             let is_futile = |failure: Failure| {
@@ -252,6 +263,24 @@ impl WorkerStream {
                 held.renew_at = None;
             }
         }
+    }
+
+    /// Recalls the partitions in which a lock has ended. That usually means a new leader, which has
+    /// given the caller's other jobs to other workers too, so the caller should not start them.
+    fn recall_lost(&mut self, results: &SettledJobs) {
+        let lost: BTreeSet<_> = results
+            .iter()
+            .filter(|(_, result)| result.as_ref().is_err_and(|it| it.code == FailureCode::NotOwner))
+            .map(|(outcome, _)| (&outcome.job.topic_id, outcome.job.partition))
+            .collect();
+        if lost.is_empty() || !self.accepts_recalls {
+            return;
+        }
+        let affected = self
+            .held
+            .values()
+            .filter(|held| lost.contains(&(&held.job.topic_id, held.job.partition)));
+        self.recalls.extend(affected.map(|held| (held.topic.clone(), held.job.partition)));
     }
 
     fn note_request(&mut self, request: v1::WorkRequest) -> Result<()> {
@@ -288,6 +317,7 @@ impl WorkerStream {
 
     fn note_settled(&mut self, settled: SettledJobs) {
         self.settling -= settled.len();
+        self.recall_lost(&settled);
         for (outcome, result) in settled {
             let v1::Settled { confirmed, unconfirmed } = &mut self.settled;
             if result.is_ok() { confirmed } else { unconfirmed }.push(outcome.ack_id);
@@ -318,15 +348,19 @@ impl WorkerStream {
             let renews = !mutants::planted!("renewal-stops");
             let renew_at = renews.then(|| since + lock_time / 3);
             for (job, delivery) in jobs {
-                self.held.insert(delivery.ack_id.clone(), HeldJob { job, since, renew_at });
+                let held = HeldJob { job, topic: delivery.topic.clone(), since, renew_at };
+                self.held.insert(delivery.ack_id.clone(), held);
                 message.records.push(delivery);
             }
             self.lock_time = lock_time;
             message.lock_ms = on_wire(lock_time.as_millis());
             memory = lease;
         }
-        if self.is_recall_due() {
-            self.awaits_recall = false;
+        for (topic, partition) in std::mem::take(&mut self.recalls) {
+            message.recalls.push(v1::Recall { topic, partition });
+        }
+        if self.must_recall_all() {
+            self.has_recalled_all = true;
             message.recalls.push(v1::Recall::default());
         }
         out.send(message, memory).await;

@@ -25,7 +25,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
         backlog, share a long poll, and retry and abort an atomic write. They also hold a job \
         beyond its lock duration, write through a node whose clock is ahead, settle a delivery \
         from a former leader, acknowledge at a node that is shutting down, publish while a \
-        leader is down, and finish a slow record while its partition must move.",
+        leader is down, finish a slow record while its partition must move, and hand back jobs \
+        that have lost their locks.",
     fault_kinds: &[FaultKind::Members, FaultKind::Moves, FaultKind::Down],
     pace: Pace::STEADY,
     ..Scenario::of(Steps::Fixed(run))
@@ -56,7 +57,8 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     stopped_node(sim)?;
     crashed_leader(sim)?;
     create_topic(sim, "app-slow", 2)?;
-    step(sim, slow_hand_off)
+    step(sim, slow_hand_off)?;
+    lost_locks(sim)
 }
 
 fn step<T: 'static>(
@@ -270,10 +272,7 @@ fn former_leader(sim: &mut SimRun) -> Result<(), Broken> {
         let mut stream = caller.work(&worker(TOPIC, 5)).await?;
         delivered(&mut stream).await.map(|jobs| (stream, jobs))
     })?;
-    let next = sim.cluster.leader_of(TOPIC, 0).unwrap_or(0) % 3 + 1;
-    let to_node = i32::try_from(next).ok();
-    let moves = vec![v1::LeaderMove { topic: named(TOPIC), partition: Some(0), to_node }];
-    administer(sim, v1::TransferLeadersRequest { moves, timeout_ms: 0 })?;
+    transfer_leader(sim, TOPIC)?;
     step(sim, async move |caller| {
         let new = delivered(&mut stream).await?;
         same(
@@ -284,6 +283,38 @@ fn former_leader(sim: &mut SimRun) -> Result<(), Broken> {
         let release = old.into_iter().map(|job| job.ack_id).collect();
         let settled = caller.settle(v1::Outcomes { release, ..Default::default() }).await?;
         same(&settled.confirmed.len(), &0, "a former leader's ack id settles")?;
+        stream.close().await.map(drop)
+    })
+}
+
+fn transfer_leader(sim: &mut SimRun, topic: &str) -> Result<(), Broken> {
+    let next = sim.cluster.leader_of(topic, 0).unwrap_or(0) % 3 + 1;
+    let to_node = i32::try_from(next).ok();
+    let moves = vec![v1::LeaderMove { topic: named(topic), partition: Some(0), to_node }];
+    administer(sim, v1::TransferLeadersRequest { moves, timeout_ms: 0 }).map(drop)
+}
+
+/// The worker's window is full, so only a recall can tell it that its jobs have lost their locks.
+fn lost_locks(sim: &mut SimRun) -> Result<(), Broken> {
+    const TOPIC: &str = "app-lost";
+    create_topic(sim, TOPIC, 1)?;
+    create_queue(sim, TOPIC)?;
+    let (mut stream, held) = step(sim, async |caller| {
+        caller.publish(TOPIC, "", keyed(0..3)).await?;
+        let first = v1::WorkRequest { options: Some(options(1)), ..worker(TOPIC, 3) };
+        let mut stream = caller.work(&first).await?;
+        delivered(&mut stream).await.map(|jobs| (stream, jobs))
+    })?;
+    transfer_leader(sim, TOPIC)?;
+    step(sim, async move |_| {
+        let recall = v1::Recall { topic: TOPIC.to_owned(), partition: 0 };
+        let recalls = stream.next(SILENCE * 10).await?.recalls;
+        same(&recalls, &vec![recall], "jobs that have lost their locks are not recalled")?;
+        // Each renewal may have failed on its own.
+        delivered(&mut stream).await?;
+        let unstarted = held.into_iter().map(|job| job.ack_id).collect();
+        stream.send(v1::WorkRequest { unstarted, ..Default::default() });
+        same(&numbers(&delivered(&mut stream).await?), &vec![0, 1, 2], "a recalled job is lost")?;
         stream.close().await.map(drop)
     })
 }
