@@ -105,7 +105,15 @@ fn cure_of_missing_right(login: &Login, operation: Operation, resource: Resource
         (Operation::Describe, ResourceType::Group) => " (to consume in it, allow read instead)",
         _ => "",
     };
-    format!("an administrator can allow it with `{command}`{others}")
+    let cure = format!("an administrator can allow it with `{command}`{others}");
+    if login.is_anonymous() {
+        // The ACL would silence the warning about a client that fails once TLS is required.
+        return format!(
+            "this client has not authenticated, so give it a password or a certificate. Only if \
+             every anonymous client should have this permission, {cure}"
+        );
+    }
+    cure
 }
 
 #[cfg(test)]
@@ -129,6 +137,12 @@ mod tests {
             let message = message(principal, Resource::group(group));
             assert!(message.ends_with(&format!("`waymark acl allow {words}`")), "{message}");
         }
+    }
+
+    #[test]
+    fn an_anonymous_client_is_told_to_authenticate() {
+        let asks_to = |principal| message(principal, Resource::group("g")).contains("a password");
+        assert_eq!(["User:ANONYMOUS", "User:ann"].map(asks_to), [true, false]);
     }
 
     #[test]
