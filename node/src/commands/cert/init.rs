@@ -50,6 +50,8 @@ pub(super) fn run(
 ) -> Result<Initialized, CommandFailure> {
     let (mut configs, mut notes) = (read_configs(files)?, Vec::new());
     let machine = node::machine_name(&configs);
+    let authority = Authority::open_or_create(folder)?;
+    let copy_for = |node| authority.folder_of_nodes(&[node]).join("node.toml");
     for config in &mut configs {
         let is_listed = !config.nodes.is_empty();
         let derived = config.derive_addresses(&machine);
@@ -58,13 +60,19 @@ pub(super) fn run(
         if is_guessed && !is_listed && hosts.is_empty() {
             notes.push(of_guessed_host(folder, config.node.id, &machine));
         }
-        if secures_metrics {
+        let earlier = read_text_file(&copy_for(config.node.id)).unwrap_or_default();
+        if secures_metrics || settings::secures_metrics(&earlier) {
             config.tls.metrics = TlsUse::Required;
         }
     }
     notes.extend(of_unknown_seeds(&configs).into_iter().chain(of_open_metrics(&configs)));
-    let authority = Authority::open_or_create(folder)?;
+    let admin = authority.folder_of_user(ADMIN);
+    // Without configuration files, the nodes' addresses are only defaults.
+    let known_nodes = settings::bootstrap_line(&admin).filter(|_| files.is_empty());
     let issued = authority.complete(&configs, hosts)?;
+    if let Some(bootstrap) = known_nodes {
+        settings::write_for_user(&admin, &bootstrap)?;
+    }
     let metrics = if secures_metrics { ", tls.metrics = \"required\"" } else { "" };
     let mut lines = vec![format!(
         "Keep {} off the nodes. Copy each node's directory to that node, and configure these \
@@ -75,7 +83,7 @@ pub(super) fn run(
     for (file, config) in files.iter().zip(&configs) {
         let (id, text) = (config.node.id, read_text_file(file).unwrap_or_default());
         let own_folder = authority.folder_of_nodes(&[id]);
-        let copy = own_folder.join("node.toml");
+        let copy = copy_for(id);
         // An operator's choice stays, whether it is in the given file or in the earlier copy.
         let earlier = read_text_file(&copy).unwrap_or_default();
         let chosen = settings::tls_dir_in(&text).or_else(|| settings::tls_dir_in(&earlier));
@@ -86,10 +94,20 @@ pub(super) fn run(
                 "node {id} keeps its existing tls.dir: copy the files from {from} to {to}"
             ));
         }
-        files::write(&copy, &secured(&text, config, &tls_dir)?, Readers::Everybody)?;
+        let new_text = secured(&text, config, &tls_dir)?;
+        if !earlier.is_empty() && earlier != new_text {
+            let previous = copy.with_extension("toml.previous");
+            files::write(&previous, &earlier, Readers::Everybody)?;
+            notes.push(format!(
+                "the configuration of node {id} has changed. If you had edited it, copy your edits \
+                 from {}",
+                previous.display()
+            ));
+        }
+        files::write(&copy, &new_text, Readers::Everybody)?;
         lines.push(format!("  {} contains these settings for node {id}", copy.display()));
     }
-    let profile = authority.folder_of_user(ADMIN).join(PROFILE);
+    let profile = admin.join(PROFILE);
     let profile = shell_word(&profile.display().to_string());
     lines.push(format!("\nTo run commands as {ADMIN}, pass --profile {profile}"));
     Ok(Initialized { issued, next: lines.join("\n"), notes })

@@ -26,3 +26,16 @@ pub(super) fn add(folder: &Path, certificate: &Certificate) -> Result<(), Comman
     let (end, subject) = (certificate.end(), printable(&certificate.subject));
     files::write(&path, &format!("{before}{id} expires {end} {subject}\n"), Readers::Everybody)
 }
+
+/// Returns the ids of a subject's certificates that expire after `now`, which is in RFC 3339.
+/// A directory without a readable log has none.
+pub(super) fn unexpired(folder: &Path, subject: &str, now: &str) -> Vec<String> {
+    let (log, subject) =
+        (fs::read_to_string(folder.join(FILE)).unwrap_or_default(), printable(subject));
+    let id_if_unexpired = |line: &str| {
+        let (id, rest) = line.split_once(" expires ")?;
+        let (end, holder) = rest.split_once(' ')?;
+        (holder == subject && end > now).then(|| id.to_owned())
+    };
+    log.lines().filter_map(id_if_unexpired).collect()
+}

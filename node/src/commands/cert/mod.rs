@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use waymark_client::cli::{OutputFormat, read_text_file};
+use waymark_client::cli::OutputFormat;
 use waymark_proto::suggested_command::SuggestedCommand;
 
 pub(super) use self::authority::Authority;
@@ -150,11 +150,8 @@ pub(super) fn run(command: FolderCommand) -> Result<(), CommandFailure> {
         FolderCommand::User { ca, name } => {
             let authority = Authority::open(&ca.folder)?;
             let issued = authority.issue_to_user(&name)?;
-            let of_admin =
-                read_text_file(&authority.folder_of_user(ADMIN).join(PROFILE)).unwrap_or_default();
-            let bootstrap =
-                of_admin.split_inclusive('\n').find(|line| line.starts_with("bootstrap."));
-            settings::write_for_user(&issued.folder, bootstrap.unwrap_or_default())?;
+            let bootstrap = settings::bootstrap_line(&authority.folder_of_user(ADMIN));
+            settings::write_for_user(&issued.folder, &bootstrap.unwrap_or_default())?;
             let allow = SuggestedCommand::new("acl allow").operand(name).operand("read");
             let allow = allow.option("topic", "TOPIC");
             (ca, vec![issued], format!("Grant the user permissions, for example with `{allow}`."))

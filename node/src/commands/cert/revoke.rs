@@ -7,12 +7,14 @@ use std::time::{Duration, UNIX_EPOCH};
 use clap::{ArgMatches, Command, Subcommand};
 use serde_json::{Value, json};
 use waymark_client::cli::{EXIT_CODES, Exit, Failure, HostCommand};
-use waymark_client::{AccessChanged, CertificateToRevoke, Error, ErrorCode};
+use waymark_client::{AccessChanged, Admin, CertificateToRevoke, Error, ErrorCode};
+use waymark_node::env::{Clock as _, SystemClock};
 use waymark_proto::printable::printable;
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::tls::CertificateId;
 
 use super::files::{self, CERTIFICATE};
+use super::issue_log;
 
 const PARENT: &str = "cert";
 /// The last second that RFC 3339 can write.
@@ -126,8 +128,12 @@ async fn revoke(given: &str, force: bool, host: &HostCommand) -> Report {
     let is_shut_out = |error: &Error| {
         error.is(ErrorCode::Unauthenticated) && error.to_string().contains(" is revoked")
     };
-    match host.connect().await?.admin().revoke_certificate(certificate).await {
-        Ok(changed) => Ok(report(&id, &changed, text)),
+    let (admin, holder) = (host.connect().await?.admin(), certificate.subject.clone());
+    match admin.revoke_certificate(certificate).await {
+        Ok(changed) => {
+            warn_of_other_certificates(Path::new(given), &holder, &admin).await;
+            Ok(report(&id, &changed, text))
+        }
         // The nodes took the command's certificate a moment ago, and cut the answer off with it.
         Err(error) if force && is_shut_out(&error) => {
             print_note!(
@@ -137,6 +143,24 @@ async fn revoke(given: &str, force: bool, host: &HostCommand) -> Report {
             Ok((json!({ "id": id, "unconfirmed_nodes": null }), text))
         }
         Err(error) => Err(refused(&error)),
+    }
+}
+
+/// A renewal overwrites the files in the CA's directory, so they may not be the ones that were lost.
+async fn warn_of_other_certificates(given: &Path, subject: &str, admin: &Admin) {
+    let Ok(path) = given.canonicalize() else { return };
+    let Some(ca_folder) = path.ancestors().nth(if path.is_dir() { 1 } else { 2 }) else { return };
+    let issued = issue_log::unexpired(ca_folder, subject, &time_text(SystemClock.now_ms()));
+    if issued.len() < 2 {
+        return;
+    }
+    let revoked = admin.list_revoked_certificates().await.unwrap_or_default();
+    for id in issued.iter().filter(|id| revoked.iter().all(|revoked| revoked.id != **id)) {
+        print_note!(
+            "Another certificate of {} has not expired. If it should not be accepted either, run: {}",
+            printable(subject),
+            SuggestedCommand::new("cert revoke").operand(id)
+        );
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
+use waymark_client::cli::read_text_file;
 use waymark_node::config::{Config, TlsUse};
 
 use super::authority::KEYSTORE;
@@ -36,6 +37,20 @@ pub(super) fn hosts_of(config: &Config, node: u32) -> Vec<String> {
 pub(super) fn tls_dir_in(text: &str) -> Option<PathBuf> {
     let file: Table = text.parse().ok()?;
     file.get("tls")?.get("dir")?.as_str().filter(|dir| !dir.is_empty()).map(PathBuf::from)
+}
+
+/// Returns whether the text of a configuration requires TLS for the metrics.
+pub(super) fn secures_metrics(text: &str) -> bool {
+    let file: Table = text.parse().unwrap_or_default();
+    let setting = file.get("tls").and_then(|tls| tls.get("metrics"));
+    setting.and_then(Value::as_str) == Some("required")
+}
+
+/// Returns the line of a user's profile that lists the nodes.
+pub(super) fn bootstrap_line(folder: &Path) -> Option<String> {
+    let profile = read_text_file(&folder.join(PROFILE)).ok()?;
+    let line = profile.lines().find(|line| line.starts_with("bootstrap."))?;
+    Some(format!("{line}\n"))
 }
 
 /// Lets a node's folder work wherever it is copied: the `tls.dir` of its configuration is a path of
@@ -104,7 +119,10 @@ pub(super) fn write_for_user(folder: &Path, bootstrap: &str) -> Result<(), Comma
          ssl.keystore.type=PEM\nssl.keystore.location={keystore}\n"
     );
     let profile = format!("{bootstrap}{}", of_files(Path::new("")));
-    let all = [(PROFILE, profile), (LIBRDKAFKA, of_files(folder)), (JAVA, java)];
+    let absolute =
+        |settings| format!("# If you copy this directory, update the paths below.\n{settings}");
+    let all =
+        [(PROFILE, profile), (LIBRDKAFKA, absolute(of_files(folder))), (JAVA, absolute(java))];
     all.iter()
         .try_for_each(|(name, text)| files::write(&folder.join(name), text, Readers::Everybody))
 }

@@ -104,3 +104,19 @@ async fn cert_init_keeps_a_chosen_folder_and_names_the_nodes_that_it_cannot_serv
         assert!(copy.contains(&format!("dir = {chosen:?}")), "{copy}");
     }
 }
+
+#[tokio::test]
+async fn a_repeated_cert_init_loses_no_earlier_choice() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let read = |file: &str| fs::read_to_string(folder.join("certs").join(file)).unwrap();
+    write_configurations(folder);
+    run(folder, &format!("{INIT} --secure-metrics")).await;
+    let profile = read("user-admin/profile.properties");
+    let printed = run(folder, &format!("echo '# edited' >> certs/node-1/node.toml; {INIT}")).await;
+    assert_eq!(printed.matches("node.toml.previous").count(), 1, "{printed}");
+    assert!(read("node-1/node.toml.previous").contains("# edited"));
+    assert!(read("node-1/node.toml").contains("metrics = \"required\""));
+    run(folder, "waymark cert init certs").await;
+    assert_eq!(read("user-admin/profile.properties"), profile);
+}

@@ -24,6 +24,15 @@ use crate::raw_clients::kafka_call_on;
 
 /// Runs a command with the certificate in a folder, and returns its output or its error.
 pub(super) async fn run(nodes: &Nodes, holder: &Path, words: &str) -> Result<String, String> {
+    run_with_notes(nodes, holder, words).await.map(|(output, _)| output)
+}
+
+/// Like [`run`], but also returns what a successful command has written to stderr.
+async fn run_with_notes(
+    nodes: &Nodes,
+    holder: &Path,
+    words: &str,
+) -> Result<(String, String), String> {
     let mut command = Command::new(Program::Current.path());
     let addresses = ALL.map(|node| nodes.address(node, Port::Client)).join(",");
     command.args(words.split(' ')).args(["--bootstrap", &addresses, "-Xsecurity.protocol=SSL"]);
@@ -32,7 +41,7 @@ pub(super) async fn run(nodes: &Nodes, holder: &Path, words: &str) -> Result<Str
     }
     let ran = command.current_dir(nodes.certificates.path("")).output().await.unwrap();
     let [output, error] = [ran.stdout, ran.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-    if ran.status.success() { Ok(output) } else { Err(error) }
+    if ran.status.success() { Ok((output, error)) } else { Err(error) }
 }
 
 fn id_of(holder: &Path) -> String {
@@ -232,4 +241,16 @@ async fn a_node_that_has_missed_a_revocation_does_not_serve_the_super_user() {
         .await;
     }
     admin.describe_topic(TOPIC).await.unwrap();
+}
+
+#[tokio::test]
+async fn revoking_a_renewed_directory_names_the_certificate_that_it_replaced() {
+    let (nodes, _) = Nodes::start().await;
+    nodes.certificates.run("user intern");
+    let handed_out = id_of(&nodes.certificates.path("user-intern"));
+    nodes.certificates.run("user intern");
+    let admin = nodes.certificates.admin();
+    let (_, notes) = run_with_notes(&nodes, &admin, "cert revoke user-intern").await.unwrap();
+    assert_eq!(notes.matches("waymark cert revoke ").count(), 1, "{notes}");
+    assert!(notes.contains(&handed_out), "{notes}");
 }
