@@ -103,6 +103,11 @@ impl ReservedPorts {
         Ok(reserved)
     }
 
+    /// Returns the first node's Kafka port, unless it is Kafka's default.
+    pub(super) fn moved_kafka_port(&self) -> Option<u16> {
+        self.nodes.first().map(|node| node.kafka).filter(|port| *port != KAFKA_PORT)
+    }
+
     /// Reserves a port on which the user counts.
     fn required(&mut self, base: u16, offset: u16) -> Result<u16, CommandFailure> {
         let port = base.checked_add(offset).ok_or_else(|| {

@@ -356,7 +356,7 @@ async fn a_cluster_on_free_ports_keeps_its_data_and_its_folder_for_itself() {
             [":0", ":7001", ":8081", ":9092"].iter().any(|port| address.ends_with(port))
         };
         assert!(!listeners(&ready).iter().any(is_default), "{ready}");
-        let mut second = sandbox.start(&options);
+        let mut second = sandbox.start(&format!("{options} --base-port 7501"));
         second.read_stderr_until("another cluster is running in").await;
         assert_eq!(second.wait().await.0.code(), Some(1));
         let (status, _) =

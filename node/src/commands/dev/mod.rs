@@ -129,6 +129,8 @@ pub(super) fn run(arguments: &DevArguments) -> Result<ExitCode, CommandFailure> 
 async fn run_kept(arguments: &DevArguments) -> Result<(), CommandFailure> {
     let (data, reporter) = (&arguments.data, Reporter::on_stdout(arguments.output));
     let contents = arguments.contents()?;
+    // A cluster that is running here also holds the ports, but choosing others would not help.
+    let early_lock = data.exists().then(|| kept_data::lock(data)).transpose()?;
     let earlier = kept_data::earlier_config(data);
     let (base_port, earlier_nodes) =
         kept_data::base_port_and_nodes(data, earlier.as_ref(), arguments.base_port)?;
@@ -138,7 +140,13 @@ async fn run_kept(arguments: &DevArguments) -> Result<(), CommandFailure> {
     let is_secured = arguments.secure || data.join(cluster::CERTIFICATES).exists();
     let most_nodes = nodes.max(earlier_nodes.unwrap_or(0));
     let ports = ReservedPorts::from_base(base_port, most_nodes, is_secured)?;
-    let _lock = kept_data::lock(data)?;
+    let _lock = early_lock.map_or_else(|| kept_data::lock(data), Ok)?;
+    if let Some(port) = ports.moved_kafka_port().filter(|_| base_port == DEFAULT_PORT) {
+        print_note!(
+            "warning: another program uses Kafka's default port, so point your Kafka clients at \
+             bootstrap.servers=localhost:{port}"
+        );
+    }
     let prepare = |count: u16| {
         DevCluster::prepare(data, &ports.nodes[..count.into()], is_secured, bucket.clone())
     };
