@@ -16,8 +16,6 @@ tar -c -f - -C "$root" --exclude=node_modules --exclude=dist --exclude=__pycache
 cd "$copy"
 
 python3 -m venv tools
-# A wheel can include only files from its own directory.
-cp LICENSE client/python/
 tools/bin/pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir "$out" ./client/python
 
 npm install --loglevel=error --no-audit --no-fund --ignore-scripts --include=dev >&2

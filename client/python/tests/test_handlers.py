@@ -1,6 +1,7 @@
 """Handlers, the API for asyncio and the calls that administer, against a real node."""
 
 import asyncio
+import functools
 import os
 import signal
 import socket
@@ -295,6 +296,17 @@ def test_a_module_that_connects_at_import_never_reaches_the_developers_cluster(
     (tmp_path / "test_orders.py").write_text(IMPORTING_TEST)
     assert "1 passed" in printed_by("-m", "pytest", tmp_path, f"--waymark-program={waymark_cluster.program}")
     assert "orders" not in waymark_cluster.run("topic", "list")
+
+
+@functools.cache
+def cached_app() -> waymark.App:
+    return waymark.connect(retry_seconds=5)
+
+
+@pytest.mark.parametrize("value", ["first", "second"])
+def test_a_cached_connection_follows_each_test_to_its_cluster(waymark_app: waymark.App, value: str) -> None:
+    cached_app().publish("orders", value=value)
+    assert [record.value for record in waymark_app.read("orders").records] == [value.encode()]
 
 
 def test_a_long_poll_ends_at_its_timeout_with_an_empty_page(waymark_app: waymark.App) -> None:

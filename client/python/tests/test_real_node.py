@@ -125,8 +125,8 @@ def test_a_writer_is_replaced_by_the_next_of_its_name(waymark_cluster: Cluster, 
     assert [record.value for record in waymark_app.read("invoices", wait_ms=30_000).records] == [b"new"]
 
 
-def test_a_temporary_cluster_ends_with_its_block(pytestconfig: pytest.Config) -> None:
-    with temporary_cluster(program=pytestconfig.getoption("waymark_program")) as cluster:
+def test_a_temporary_cluster_ends_with_its_block() -> None:
+    with temporary_cluster() as cluster:
         host, port = cluster.bootstrap.split(":")
         assert all(url.startswith("http://") for url in (cluster.registry_url, cluster.console_url, cluster.http_url))
         with pytest.raises(RuntimeError, match="missing"):

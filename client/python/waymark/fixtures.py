@@ -19,6 +19,11 @@ MARK = "waymark-addresses"
 # `cat` ends with its input, so the cluster also goes if pytest is killed.
 HOLD = f'echo "{MARK} ' + " ".join(f"$WAYMARK_{name}" for name in VARIABLES) + '"; exec cat'
 PATIENCE_SECONDS = 60
+# The three nodes that `waymark dev` starts by default.
+DEV_ADDRESSES = f"{DEFAULT_ADDRESS},127.0.0.1:7002,127.0.0.1:7003"
+
+# pytest's option --waymark-program replaces it.
+_default_program = "waymark"
 
 
 @dataclass(frozen=True)
@@ -45,8 +50,9 @@ class Cluster:
 
 
 @contextmanager
-def temporary_cluster(*options: str, program: str = "waymark") -> Iterator[Cluster]:
+def temporary_cluster(*options: str, program: str | None = None) -> Iterator[Cluster]:
     """Runs `waymark dev --temporary` with further options, for a fixture of your own."""
+    program = program or _default_program
     path = shutil.which(program)
     if path is None:
         raise RuntimeError(f"{program} is not found: put it on the PATH, or give pytest --waymark-program=FILE")
@@ -74,8 +80,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--waymark-program", default="waymark", metavar="FILE", help="the waymark binary for the fixtures")
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    global _default_program
+    _default_program = config.getoption("waymark_program")
+
+
 def _own_address() -> str:
-    return os.environ.get("WAYMARK_BOOTSTRAP") or DEFAULT_ADDRESS
+    return os.environ.get("WAYMARK_BOOTSTRAP") or DEV_ADDRESSES
 
 
 @pytest.hookimpl(hookwrapper=True)

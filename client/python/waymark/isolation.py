@@ -18,11 +18,11 @@ current: RunningTest | None = None
 
 
 def settings_for(settings: Settings, created_in: RunningTest | None) -> Settings:
-    """A module may have called `connect` when it was imported, before the fixture changed the environment."""
+    """`connect` may have read the environment before this test: when a module was imported, or in an earlier test."""
     if current is None:
         return settings
-    was_imported = settings.is_address_implied and created_in is None
-    if not was_imported and not _hosts(settings.address) & _hosts(current.own_address):
+    is_outdated = settings.is_address_implied and created_in is not current
+    if not is_outdated and not _hosts(settings.address) & _hosts(current.own_address):
         return settings
     if settings.is_address_implied and current.address:
         return Settings(current.address, retry_seconds=settings.retry_seconds)

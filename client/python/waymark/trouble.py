@@ -15,6 +15,11 @@ CAUSES = (
     (("dns resolution", "errors resolving"), "the host name is unknown"),
     (("certificate_verify_failed",), "the node's certificate is not trusted: set ca_file"),
     (("not in peer certificate", "hostname verification"), "the node's certificate does not name this host"),
+    (("failed to create security handshaker",), "the client's certificate or key is unusable, or they do not match"),
+    (
+        ("unwrap failed (tsi_data_corrupted)",),
+        "the node has probably rejected this client's certificate as expired, revoked or untrusted: see the node's log",
+    ),
     (("http1.x",), "this port speaks HTTP/1.1: use the node's client port"),
     (("deadline exceeded", "received nothing"), "it does not respond: it may be frozen, or behind a firewall"),
 )
