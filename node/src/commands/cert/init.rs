@@ -95,7 +95,7 @@ pub(super) fn run(
             ));
         }
         let new_text = secured(&text, config, &tls_dir)?;
-        if !earlier.is_empty() && earlier != new_text {
+        if !settings::keeps_all(&earlier, &new_text) {
             let previous = copy.with_extension("toml.previous");
             files::write(&previous, &earlier, Readers::Everybody)?;
             notes.push(format!(

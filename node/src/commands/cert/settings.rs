@@ -46,6 +46,17 @@ pub(super) fn secures_metrics(text: &str) -> bool {
     setting.and_then(Value::as_str) == Some("required")
 }
 
+/// Returns whether every setting in the text `earlier` has the same value in the text `later`.
+pub(super) fn keeps_all(earlier: &str, later: &str) -> bool {
+    fn is_within(part: &Table, whole: &Table) -> bool {
+        part.iter().all(|(key, value)| match (value, whole.get(key)) {
+            (Value::Table(part), Some(Value::Table(whole))) => is_within(part, whole),
+            (value, other) => Some(value) == other,
+        })
+    }
+    matches!((earlier.parse(), later.parse()), (Ok(part), Ok(whole)) if is_within(&part, &whole))
+}
+
 /// Returns the line of a user's profile that lists the nodes.
 pub(super) fn bootstrap_line(folder: &Path) -> Option<String> {
     let profile = read_text_file(&folder.join(PROFILE)).ok()?;

@@ -113,9 +113,10 @@ async fn a_repeated_cert_init_loses_no_earlier_choice() {
     write_configurations(folder);
     run(folder, &format!("{INIT} --secure-metrics")).await;
     let profile = read("user-admin/profile.properties");
-    let printed = run(folder, &format!("echo '# edited' >> certs/node-1/node.toml; {INIT}")).await;
+    let edit = r#"printf '[bucket]\nread_rate = "1 MiB"\n' >> certs/node-1/node.toml"#;
+    let printed = run(folder, &format!("{edit}; {INIT}")).await;
     assert_eq!(printed.matches("node.toml.previous").count(), 1, "{printed}");
-    assert!(read("node-1/node.toml.previous").contains("# edited"));
+    assert!(read("node-1/node.toml.previous").contains("read_rate"));
     assert!(read("node-1/node.toml").contains("metrics = \"required\""));
     run(folder, "waymark cert init certs").await;
     assert_eq!(read("user-admin/profile.properties"), profile);
