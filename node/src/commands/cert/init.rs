@@ -94,23 +94,32 @@ pub(super) fn run(
                 "node {id} keeps its existing tls.dir: copy the files from {from} to {to}"
             ));
         }
-        let new_text = secured(&text, config, &tls_dir)?;
-        if !settings::keeps_all(&earlier, &new_text) {
-            let previous = copy.with_extension("toml.previous");
-            files::write(&previous, &earlier, Readers::Everybody)?;
-            notes.push(format!(
-                "the configuration of node {id} has changed. If you had edited it, copy your edits \
-                 from {}",
-                previous.display()
-            ));
-        }
-        files::write(&copy, &new_text, Readers::Everybody)?;
+        notes.extend(replace_config(&copy, &earlier, &secured(&text, config, &tls_dir)?)?);
         lines.push(format!("  {} contains these settings for node {id}", copy.display()));
     }
     let profile = admin.join(PROFILE);
     let profile = shell_word(&profile.display().to_string());
     lines.push(format!("\nTo run commands as {ADMIN}, pass --profile {profile}"));
     Ok(Initialized { issued, next: lines.join("\n"), notes })
+}
+
+/// Overwrites a node's configuration. If that changes a setting, it keeps the earlier text, and
+/// returns a note about it.
+fn replace_config(
+    file: &Path,
+    earlier: &str,
+    text: &str,
+) -> Result<Option<String>, CommandFailure> {
+    let previous = file.with_extension("toml.previous");
+    let changes_settings = !settings::keeps_all(earlier, text);
+    if changes_settings {
+        files::write(&previous, earlier, Readers::Everybody)?;
+    }
+    files::write(file, text, Readers::Everybody)?;
+    Ok(changes_settings.then(|| {
+        let (file, previous) = (file.display(), previous.display());
+        format!("{file} has changed. If you had edited it, copy your edits from {previous}")
+    }))
 }
 
 fn of_guessed_host(folder: &Path, node: u32, machine: &str) -> String {
