@@ -2,9 +2,6 @@
 
 /// Room beyond the limit, for the items that arrive before the caller sees that a run is full.
 const SLACK: usize = 4 << 20;
-/// A run reserves the memory for its limit only once it has this size. The allocator may serve a
-/// reservation from pages that it would otherwise reuse or release, so even an unused one costs.
-const SMALL_RUN: usize = 1 << 20;
 
 /// The position of an item. Most comparisons need only its first bytes.
 #[derive(Debug, Clone, Copy)]
@@ -34,11 +31,11 @@ impl Slot {
 
 impl MemoryRun {
     pub(super) fn push(&mut self, parts: &[&[u8]], memory: usize) {
-        let most = memory + SLACK.min(memory);
-        if self.memory() >= SMALL_RUN && self.bytes.capacity() < most {
-            // Growing step by step would copy the items, and hold them twice meanwhile.
-            self.bytes.reserve_exact(most - self.bytes.len());
-            self.slots.reserve_exact((most / size_of::<Slot>()).saturating_sub(self.slots.len()));
+        if self.slots.is_empty() {
+            // Growing would copy. Pages that are never touched cost nothing.
+            let most = memory + SLACK.min(memory);
+            self.bytes.reserve_exact(most);
+            self.slots.reserve_exact(most / size_of::<Slot>());
         }
         let start = self.bytes.len();
         parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
@@ -61,26 +58,5 @@ impl MemoryRun {
 
     pub(super) fn get(&self, number: usize) -> Option<&[u8]> {
         self.slots.get(number).map(|slot| slot.of(&self.bytes))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_large_run_reserves_the_memory_for_its_limit() {
-        const LIMIT: usize = 16 << 20;
-        let mut run = MemoryRun::default();
-        while run.memory() < SMALL_RUN {
-            run.push(&[&[7; 100]], LIMIT);
-        }
-        assert!(run.bytes.capacity() <= 2 * SMALL_RUN);
-        run.push(&[&[7; 100]], LIMIT);
-        let reserved = (run.bytes.capacity(), run.slots.capacity());
-        while run.memory() < LIMIT {
-            run.push(&[&[7; 100]], LIMIT);
-        }
-        assert_eq!((run.bytes.capacity(), run.slots.capacity()), reserved);
     }
 }
