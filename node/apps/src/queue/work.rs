@@ -1,7 +1,7 @@
 //! Serves a stream of `Work` as one member of a share group, and renews the locks of its jobs. No
 //! step waits for the caller. A job counts as failed only if the caller may be to blame.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, OptionFuture};
@@ -15,6 +15,7 @@ use waymark_proto::failure::{Failure, FailureCode, Result};
 use waymark_proto::v1::{self, AcknowledgeType};
 
 use super::membership::{ShareAssignment, ShareMember};
+use super::recalls::JobRecalls;
 use super::receiver::{LockedJobs, Receiver};
 use super::settling::{JobOutcome, MOST_OUTCOMES, SettledJobs, hand_back, parsed, store};
 use crate::caller::{AppCaller, Calling};
@@ -94,11 +95,7 @@ struct WorkerStream {
     /// The results that the caller has yet to get.
     settled: v1::Settled,
     drain: Option<Drain>,
-    accepts_recalls: bool,
-    /// The caller has had the recall of all partitions with which a drain begins.
-    has_recalled_all: bool,
-    /// The topic and number of each partition that must be recalled because it has lost a lock.
-    recalls: BTreeSet<(String, i32)>,
+    recalls: JobRecalls,
     /// When the caller hears of its join at the latest. `None` until the group has answered.
     announce_by: Option<Instant>,
     has_announced: bool,
@@ -120,9 +117,7 @@ impl WorkerStream {
             renewals: FuturesUnordered::new(),
             settled: v1::Settled::default(),
             drain: None,
-            accepts_recalls,
-            has_recalled_all: false,
-            recalls: BTreeSet::new(),
+            recalls: JobRecalls::new(accepts_recalls),
             announce_by: None,
             has_announced: false,
             has_failed: false,
@@ -144,7 +139,8 @@ impl WorkerStream {
                 out.note_joined();
             }
             let room = self.room();
-            let has_news = self.unsent.is_some() || self.unreported() > 0 || self.is_recall_due();
+            let has_news =
+                self.unsent.is_some() || self.unreported() > 0 || self.recalls.is_any_due();
             let sends = (has_news && out.has_joined()) || out.is_keepalive_due();
             let reads = self.settling + self.unreported() < MOST_OUTCOMES;
             let wake_at = self.next_due(out);
@@ -157,7 +153,10 @@ impl WorkerStream {
                     self.announce_by.get_or_insert_with(|| Instant::now() + START_TIME);
                     self.unlock_unsent();
                 }
-                drain = &mut draining, if self.drain.is_none() => self.drain = Some(drain),
+                drain = &mut draining, if self.drain.is_none() => {
+                    self.recalls.recall_all();
+                    self.drain = Some(drain);
+                }
                 Some(renewed) = self.renewals.next() => self.note_renewed(renewed),
                 Some(settled) = self.settlements.next() => self.note_settled(settled),
                 request = requests.message(), if reads => match request {
@@ -186,14 +185,6 @@ impl WorkerStream {
     fn room(&self) -> usize {
         let takes_more = self.drain.is_none() && self.unsent.is_none();
         if takes_more { self.window.saturating_sub(self.held.len()) } else { 0 }
-    }
-
-    fn is_recall_due(&self) -> bool {
-        self.must_recall_all() || !self.recalls.is_empty()
-    }
-
-    fn must_recall_all(&self) -> bool {
-        self.accepts_recalls && self.drain.is_some() && !self.has_recalled_all
     }
 
     fn unreported(&self) -> usize {
@@ -265,22 +256,9 @@ impl WorkerStream {
         }
     }
 
-    /// Recalls the partitions in which a lock has ended. That usually means a new leader, which has
-    /// given the caller's other jobs to other workers too, so the caller should not start them.
     fn recall_lost(&mut self, results: &SettledJobs) {
-        let lost: BTreeSet<_> = results
-            .iter()
-            .filter(|(_, result)| result.as_ref().is_err_and(|it| it.code == FailureCode::NotOwner))
-            .map(|(outcome, _)| (&outcome.job.topic_id, outcome.job.partition))
-            .collect();
-        if lost.is_empty() || !self.accepts_recalls {
-            return;
-        }
-        let affected = self
-            .held
-            .values()
-            .filter(|held| lost.contains(&(&held.job.topic_id, held.job.partition)));
-        self.recalls.extend(affected.map(|held| (held.topic.clone(), held.job.partition)));
+        let held = self.held.values().map(|held| (&held.job, held.topic.as_str()));
+        self.recalls.recall_lost(results, held);
     }
 
     fn note_request(&mut self, request: v1::WorkRequest) -> Result<()> {
@@ -356,13 +334,7 @@ impl WorkerStream {
             message.lock_ms = on_wire(lock_time.as_millis());
             memory = lease;
         }
-        for (topic, partition) in std::mem::take(&mut self.recalls) {
-            message.recalls.push(v1::Recall { topic, partition });
-        }
-        if self.must_recall_all() {
-            self.has_recalled_all = true;
-            message.recalls.push(v1::Recall::default());
-        }
+        message.recalls = self.recalls.take();
         out.send(message, memory).await;
     }
 

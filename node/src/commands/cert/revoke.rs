@@ -146,7 +146,7 @@ async fn revoke(given: &str, force: bool, host: &HostCommand) -> Report {
     }
 }
 
-/// A renewal overwrites the files in the CA's directory, so they may not be the ones that were lost.
+/// A renewal overwrites the files in the CA's directory, so the lost ones may be older.
 async fn warn_of_other_certificates(given: &Path, subject: &str, admin: &Admin) {
     let Ok(path) = given.canonicalize() else { return };
     let Some(ca_folder) = path.ancestors().nth(if path.is_dir() { 1 } else { 2 }) else { return };

@@ -7,10 +7,13 @@
 //! | `ledger` | what the programs were told, and its checks |
 //! | `programs` | publishers, subscribers, invoicers and workers |
 //! | `load` | all of them during planned restarts, during faults, and in storms |
-//! | `cases` | single rules, step by step |
+//! | `cases`, `queue_cases` | single rules, step by step |
+//! | `case_steps` | the steps and assertions that those cases share |
 
 mod callers;
+mod case_steps;
 pub(super) mod cases;
 mod ledger;
 pub(super) mod load;
 mod programs;
+mod queue_cases;
