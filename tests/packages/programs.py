@@ -17,10 +17,11 @@ LANGUAGES = ("python", "typescript")
 PATIENCE_SECONDS = 120
 Command = Sequence[str | Path]
 # The functions that the manual's examples leave to the reader.
+# Handlers run in threads, so each prints its line with a single write.
 OWN_FUNCTIONS = {
     "python": """
-def bill(value): print("billed", value.decode())
-def run(value): print("ran", value.decode()); return value != b"fail"
+def bill(value): print(f"billed {value.decode()}\\n", end="")
+def run(value): print(f"ran {value.decode()}\\n", end=""); return value != b"fail"
 def invoice(order): return b"invoice for " + order.value
 """,
     "typescript": """
