@@ -105,15 +105,15 @@ fn cure_of_missing_right(login: &Login, operation: Operation, resource: Resource
         (Operation::Describe, ResourceType::Group) => " (to consume in it, allow read instead)",
         _ => "",
     };
-    let cure = format!("an administrator can allow it with `{command}`{others}");
+    let advice = format!("an administrator can allow it with `{command}`{others}");
     if login.is_anonymous() {
         // The ACL would silence the warning about a client that fails once TLS is required.
         return format!(
             "this client has not authenticated, so give it a password or a certificate. Only if \
-             every anonymous client should have this permission, {cure}"
+             every anonymous client should have this permission, {advice}"
         );
     }
-    cure
+    advice
 }
 
 #[cfg(test)]
