@@ -1,5 +1,7 @@
 //! Runs long computations without blocking the runtime.
 
+use tokio::task::JoinHandle;
+
 /// Where a node computes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compute {
@@ -16,11 +18,27 @@ impl Compute {
         if self == Self::Inline {
             return work();
         }
-        match tokio::task::spawn_blocking(work).await {
+        match on_blocking_pool(work).await {
             Ok(outcome) => outcome,
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
             // The runtime is shutting down, and is about to drop the caller.
             Err(_) => std::future::pending().await,
         }
     }
+}
+
+/// Runs `work` on tokio's blocking pool, and then releases the memory that its thread retains.
+///
+/// A freed buffer stays with the thread that allocated it until that thread collects it, which
+/// mimalloc does only after thousands of allocations. These threads allocate rarely, and a stalled
+/// disk leaves dozens of them in the pool, each of which would keep several MB.
+#[allow(clippy::disallowed_methods, reason = "the lint applies to the callers instead")]
+pub fn on_blocking_pool<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> JoinHandle<T> {
+    tokio::task::spawn_blocking(|| {
+        let outcome = work();
+        mimalloc::collect(false);
+        outcome
+    })
 }

@@ -10,6 +10,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, text};
 use prometheus_client::registry::Registry;
 use tokio::time::timeout;
+use waymark_node_base::compute::on_blocking_pool;
 use waymark_node_broker::PartitionStats;
 use waymark_node_storage::disk::Space;
 
@@ -47,7 +48,7 @@ pub(super) async fn page(sources: Arc<Sources>) -> Result<String, String> {
         clippy::disallowed_methods,
         reason = "a page of thousands of series is work for a thread of its own, and waits for no disk"
     )]
-    let writing = tokio::task::spawn_blocking(move || {
+    let writing = on_blocking_pool(move || {
         let (stats, ready) = (sources.broker.partition_stats(), sources.is_ready());
         write(Scrape { sources, stats, ready, space })
     });

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use rustix::buffer::spare_capacity;
 use rustix::io::Errno;
+use waymark_node_base::compute::on_blocking_pool;
 
 use super::flush_parts::{FlushPart, parts_of};
 use super::flush_thread::FlushThread;
@@ -43,7 +44,7 @@ const MOST_SLICES: usize = 512;
 pub(super) async fn blocking<T: Send + 'static>(
     call: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    match tokio::task::spawn_blocking(call).await {
+    match on_blocking_pool(call).await {
         Ok(result) => result,
         Err(stopped) => Err(io::Error::other(stopped)),
     }
