@@ -131,7 +131,7 @@ async fn revoke(given: &str, force: bool, host: &HostCommand) -> Report {
     let (admin, holder) = (host.connect().await?.admin(), certificate.subject.clone());
     match admin.revoke_certificate(certificate).await {
         Ok(changed) => {
-            warn_of_other_certificates(Path::new(given), &holder, &admin).await;
+            warn_of_other_certificates(Path::new(given), &id, &holder, &admin).await;
             Ok(report(&id, &changed, text))
         }
         // The nodes took the command's certificate a moment ago, and cut the answer off with it.
@@ -147,11 +147,12 @@ async fn revoke(given: &str, force: bool, host: &HostCommand) -> Report {
 }
 
 /// A renewal overwrites the files in the CA's directory, so the lost ones may be older.
-async fn warn_of_other_certificates(given: &Path, subject: &str, admin: &Admin) {
+async fn warn_of_other_certificates(given: &Path, revoked_id: &str, subject: &str, admin: &Admin) {
     let Ok(path) = given.canonicalize() else { return };
     let Some(ca_folder) = path.ancestors().nth(if path.is_dir() { 1 } else { 2 }) else { return };
-    let issued = issue_log::unexpired(ca_folder, subject, &time_text(SystemClock.now_ms()));
-    if issued.len() < 2 {
+    let mut issued = issue_log::unexpired(ca_folder, subject, &time_text(SystemClock.now_ms()));
+    issued.retain(|id| id != revoked_id);
+    if issued.is_empty() {
         return;
     }
     let revoked = admin.list_revoked_certificates().await.unwrap_or_default();
