@@ -21,8 +21,8 @@ fn resident_mib() -> usize {
 #[tokio::test]
 async fn buffers_that_another_thread_frees_do_not_pile_up_in_the_blocking_pool() {
     let before = resident_mib();
-    // The allocator keeps buffers of different sizes apart, and retains those of up to 80 KiB.
-    for size in (0..200).map(|round| (4 + round * 37 % 76) << 10) {
+    // The allocator keeps buffers of different sizes apart, so these vary from 4 to 127 KiB.
+    for size in (0..200).map(|round| (4 + round * 37 % 124) << 10) {
         // The barrier makes every thread take part, as they do when a disk stalls.
         let barrier = Arc::new(Barrier::new(THREADS));
         let calls = Vec::from_iter((0..THREADS).map(|_| {
@@ -37,6 +37,6 @@ async fn buffers_that_another_thread_frees_do_not_pile_up_in_the_blocking_pool()
         }
     }
     let growth = resident_mib().saturating_sub(before);
-    // Without a collection, the process grows by well over 100 MiB.
+    // Without a collection, the process grows by about 120 MiB instead of 30.
     assert!(growth < 70, "the process grew by {growth} MiB");
 }
