@@ -65,10 +65,9 @@ pub fn states() -> impl Iterator<Item = &'static str> {
         .chain(queued::STATES)
         .copied()
         .chain(admin_workload::CHORES);
-    let of_storms =
-        [LOG_LIMIT_SET, LIES_LOST, MANY_NODES, NODES_CHANGED, SHORT_LIVED, ASSIGNED_BY_A_MEMBER]
-            .into_iter()
-            .chain(ROTS);
+    let of_storms = [LOG_LIMIT_SET, MANY_NODES, NODES_CHANGED, SHORT_LIVED, ASSIGNED_BY_A_MEMBER]
+        .into_iter()
+        .chain(ROTS);
     of_nodes
         .chain(of_storms)
         .chain(MOVES)
@@ -83,8 +82,10 @@ pub fn states() -> impl Iterator<Item = &'static str> {
 /// consequences of damage and of lying disks, unused groups, faults of references and files, and
 /// the rarer changes of nodes.
 pub fn states_of_stories() -> impl Iterator<Item = &'static str> {
-    let of_damage =
-        coverage_marks::STATES_AFTER_DAMAGE.iter().copied().chain([JOURNAL_DOUBTED, JOURNAL_CUT]);
+    // A lying disk may lose its data only while all other replicas are caught up, which hardly ever
+    // happens among a storm's other faults.
+    let of_disks = [JOURNAL_DOUBTED, JOURNAL_CUT, LIES_LOST];
+    let of_damage = coverage_marks::STATES_AFTER_DAMAGE.iter().copied().chain(of_disks);
     let points = Point::OF_REFERENCES.map(Point::name).into_iter();
     let points = points.chain(coverage_marks::STATES_OF_REFERENCES.iter().copied());
     // Few runs end with a leftover file.

@@ -15,6 +15,7 @@ use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_cluster::SimCluster;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+use crate::swarm::LIES_LOST;
 use crate::workload::SETTLE;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
@@ -82,6 +83,7 @@ fn lie(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
     sim.hosts.wait_until(SETTLE, &why, || sim.cluster.expose_lies(node))?;
     tracing::info!(node, "what its disk lied about is lost");
     sim.hosts.power_loss(&[node]);
+    sim.counters.count(LIES_LOST);
     sim.hosts.set_disk(node, DiskCondition::Healthy);
     sim.pause(OFF_MS)?;
     sim.hosts.restart(&[node]);
