@@ -104,6 +104,23 @@ async fn a_restore_that_accepts_loss_leaves_gaps_in_a_healthy_cluster() {
 }
 
 #[tokio::test]
+async fn a_bundle_with_the_gaps_of_a_restore_loses_nothing_with_its_list() {
+    let mut machines = Machines::new(1);
+    start_with_topic(&mut machines).await;
+    (0..500).step_by(100).for_each(|first| produce(&machines, first));
+    offload(&machines, 500).await;
+    machines.run(&format!("{BACKUP} nightly"));
+    machines.replace(1);
+    add_bucket(&machines);
+    [150, 350].into_iter().for_each(|offset| damage(&machines, offset));
+    machines.run(&format!("{RESTORE}/nightly --accept-loss; rm -r ./bucket/$(cat id)"));
+    machines.run("rm bucket/*/topics/*/*/list");
+    machines.start();
+    wait_for(&machines, "waymark cluster bucket repair orders --accept-loss").await;
+    assert_offsets(&machines, "seq 0 99; seq 200 299; seq 400 499");
+}
+
+#[tokio::test]
 async fn a_backup_without_its_segments_is_not_restorable_in_the_command_or_the_metric() {
     let mut machines = Machines::new(1);
     let [metrics] = free_ports().map(|port| format!("127.0.0.1:{port}"));

@@ -33,8 +33,55 @@ use crate::segment::replica::io_error;
 pub(super) struct ShardGaps {
     /// The frames that follow the sound start of a segment.
     pub(super) segment_ends: BTreeMap<SegmentKey, Bytes>,
-    /// The list of each bundle with gaps, and the part that has their frames.
-    pub(super) uploads: BTreeMap<UploadId, (ChunkList, Bytes)>,
+    /// The new upload of each bundle with gaps.
+    pub(super) uploads: BTreeMap<UploadId, GapUpload>,
+}
+
+/// A bundle with gaps, laid out like any other upload: each part starts with a frame, and follows
+/// the part before it. A repair relies on that when it has to read the parts without their list.
+#[derive(Debug, Clone, Default)]
+pub(super) struct GapUpload {
+    list: ChunkList,
+    parts: Vec<PartContent>,
+}
+
+#[derive(Debug, Clone)]
+enum PartContent {
+    /// Adjacent intact chunks of one part in the backup.
+    Copied(Vec<Chunk>),
+    /// The frames that stand in for a gap.
+    Fillers(Bytes),
+}
+
+impl GapUpload {
+    /// Returns the chunks with records, at their places in the backup.
+    pub(super) fn intact_chunks(&self) -> impl Iterator<Item = Chunk> {
+        let chunks = self.parts.iter().flat_map(|part| match part {
+            PartContent::Copied(chunks) => &chunks[..],
+            PartContent::Fillers(_) => &[],
+        });
+        chunks.copied()
+    }
+
+    fn add_part(&mut self, upload: UploadId, chunks: &[Chunk], content: PartContent) {
+        let (part, mut position) = (size(self.parts.len()), 0);
+        for chunk in chunks {
+            self.list.chunks.push(Chunk { upload, part, position, ..*chunk });
+            position += chunk.bytes;
+        }
+        self.parts.push(content);
+    }
+
+    fn add_intact(&mut self, upload: UploadId, chunks: &[Chunk], offsets: Range<i64>) {
+        let inside = chunks.iter().filter(|chunk| offsets.contains(&chunk.base_offset));
+        for run in Vec::from_iter(inside.copied()).chunk_by(|a, b| a.object() == b.object()) {
+            self.add_part(upload, run, PartContent::Copied(run.to_vec()));
+        }
+    }
+}
+
+fn size(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
 }
 
 impl Backup {
@@ -69,7 +116,7 @@ impl Backup {
                     true => ChunkList::default(),
                     false => with_retries(|| store.download_list(folder, &bundle)).await?,
                 };
-                saved.manifest.gaps.add_bundle(&mut state, defect, bundle, list);
+                saved.manifest.gaps.add_bundle(&mut state, defect, bundle, &list);
             }
             let remains = RemainingBatches { saved, disk, store, cluster: self.cluster };
             Box::pin(remains.rebuild_pages(&mut state, &[&defects[..], &of_bundles].concat()))
@@ -151,37 +198,36 @@ async fn read_to_flaw(
 }
 
 impl ShardGaps {
-    /// Gives a bundle a new list, in which the chunks of a new part replace the lost ones.
+    /// Gives a bundle a new upload, in which fillers replace the lost chunks.
     fn add_bundle(
         &mut self,
         state: &mut ShardState,
         defect: &BundleDefect,
         old: Bundle,
-        mut list: ChunkList,
+        old_list: &ChunkList,
     ) {
         let mut digest = Digest::default();
         digest.add(format!("{} {:?}", old.upload, defect.lost).as_bytes());
         let upload = UploadId(digest.finish());
-        let size = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let stand_ins = |gap: &Range<i64>| {
             frames_of(&state.leave_gap(defect.at, gap), (0, 0), old.last_append_ms)
         };
         let highest_first: Vec<Bytes> = defect.lost.iter().rev().map(stand_ins).collect();
-        let mut part = BytesMut::new();
-        for (gap, frames) in defect.lost.iter().zip(highest_first.iter().rev()) {
-            list.chunks.retain(|chunk| !gap.contains(&chunk.base_offset));
-            list.chunks.push(Chunk {
-                upload,
-                position: size(part.len()),
+        let (mut planned, mut intact_from) = (GapUpload::default(), old.base_offset);
+        for (gap, frames) in defect.lost.iter().zip(highest_first.into_iter().rev()) {
+            planned.add_intact(upload, &old_list.chunks, intact_from..gap.start);
+            let fillers = Chunk {
                 bytes: size(frames.len()),
                 base_offset: gap.start,
                 next_offset: gap.end,
-                checksum: crc32c(frames),
+                checksum: crc32c(&frames),
                 ..Chunk::default()
-            });
-            part.extend_from_slice(frames);
+            };
+            planned.add_part(upload, &[fillers], PartContent::Fillers(frames));
+            intact_from = gap.end;
         }
-        list.chunks.sort_by_key(|chunk| chunk.base_offset);
+        planned.add_intact(upload, &old_list.chunks, intact_from..old.next_offset);
+        let list = &planned.list;
         let new = Bundle {
             upload,
             bytes: list.chunks.iter().map(|chunk| u64::from(chunk.bytes)).sum(),
@@ -190,7 +236,7 @@ impl ShardGaps {
             ..old
         };
         state.replace_damaged_bundle(defect.at, new);
-        self.uploads.insert(upload, (list, part.freeze()));
+        self.uploads.insert(upload, planned);
     }
 }
 
@@ -214,21 +260,21 @@ impl ShardManifest {
         mut bundles: Vec<(TopicPartition, Bundle)>,
     ) -> Result<Vec<(TopicPartition, Bundle)>, BackupError> {
         for (at, bundle) in &bundles {
-            let Some((list, frames)) = self.gaps.uploads.get(&bundle.upload) else { continue };
+            let Some(planned) = self.gaps.uploads.get(&bundle.upload) else { continue };
             let folder = |cluster| PartitionFolder { cluster, at: *at };
-            let mut parts: BTreeMap<UploadedObject, Vec<Chunk>> = BTreeMap::new();
-            for chunk in list.chunks.iter().filter(|chunk| chunk.upload != bundle.upload) {
-                parts.entry(chunk.object()).or_default().push(*chunk);
-            }
-            for (part, chunks) in parts {
-                let data = part_with_only(&chunks, store, folder(from), bundle).await?;
-                let name = folder(to).object(part);
+            let name_of = |part| folder(to).object(UploadedObject { upload: bundle.upload, part });
+            for (number, content) in (0..).zip(&planned.parts) {
+                let data = match content {
+                    PartContent::Copied(chunks) => {
+                        download_chunks(chunks, store, folder(from), bundle).await?
+                    }
+                    PartContent::Fillers(frames) => frames.clone(),
+                };
+                let name = name_of(Some(number));
                 with_retries(|| store.bucket().put(&name, data.clone())).await?;
             }
-            for (part, data) in [(Some(0), frames.clone()), (None, list.encode())] {
-                let name = folder(to).object(UploadedObject { upload: bundle.upload, part });
-                with_retries(|| store.bucket().put(&name, data.clone())).await?;
-            }
+            let (name, list) = (name_of(None), planned.list.encode());
+            with_retries(|| store.bucket().put(&name, list.clone())).await?;
             with_retries(|| store.verify(folder(to), bundle, &drop)).await?;
         }
         bundles.retain(|(_, bundle)| !self.gaps.uploads.contains_key(&bundle.upload));
@@ -236,8 +282,7 @@ impl ShardManifest {
     }
 }
 
-/// Returns a part with zeros for its lost chunks, whose values no erasure would find in a copy.
-async fn part_with_only(
+async fn download_chunks(
     chunks: &[Chunk],
     store: &BundleStore,
     folder: PartitionFolder,
@@ -245,7 +290,6 @@ async fn part_with_only(
 ) -> Result<Bytes, BackupError> {
     let mut part = BytesMut::new();
     for chunk in chunks {
-        part.resize(chunk.position as usize, 0);
         part.extend_from_slice(
             &with_retries(|| store.download_chunk(folder, bundle, *chunk)).await?,
         );

@@ -77,13 +77,12 @@ impl RemainingBatches<'_> {
             BucketError::new(BucketErrorKind::Misconfigured, why)
         })?;
         let folder = PartitionFolder { cluster: self.cluster, at };
-        let with_gaps = &self.saved.manifest.gaps.uploads;
-        let chunks = match with_gaps.get(&bundle.upload) {
-            Some((list, _)) => list.chunks.clone(),
+        let chunks = match self.saved.manifest.gaps.uploads.get(&bundle.upload) {
+            Some(with_gaps) => with_gaps.intact_chunks().collect(),
             None => with_retries(|| store.download_list(folder, bundle)).await?.chunks,
         };
         for chunk in chunks {
-            if page.needs(&chunk.offsets()) && !with_gaps.contains_key(&chunk.upload) {
+            if page.needs(&chunk.offsets()) {
                 let frames = with_retries(|| store.download_chunk(folder, bundle, chunk)).await?;
                 add_frames(page, frames).map_err(io_error(&folder.object(chunk.object())))?;
             }
