@@ -1,12 +1,13 @@
 //! How `produce` and `consume` reach their nodes, and the warnings when one is unreachable at its
-//! advertised address or rejects writes. Neither ends a command: both may be temporary.
+//! advertised address, rejects writes or cannot read records. None of this ends a command, because
+//! it may be temporary.
 
 use std::collections::{BTreeSet, HashSet};
 use std::mem::discriminant;
 use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
-use waymark_client_core::internal::{node_address, outage};
+use waymark_client_core::internal::{damaged_reads, node_address, outage};
 use waymark_client_core::{Client, Delay, Producer};
 
 use super::exit::{Exit, Failure, RELAY_ADVICE, Result};
@@ -24,24 +25,26 @@ pub(super) struct ReachArguments {
 }
 
 impl ReachArguments {
-    /// Then reports each unreachable address once, until the handle is dropped.
+    /// Then reports each unreachable address or corrupt record once, until the handle is dropped.
     pub(super) async fn apply(self, client: &Client) -> Result<AbortOnDropHandle<()>> {
         if self.relay {
             client.relay_through_bootstrap().await?;
         }
-        Ok(warn_unreachable(client.clone()))
+        Ok(warn_of_obstacles(client.clone()))
     }
 
     /// Names the flag in the failure of a command that has reached its bootstrap address.
     pub(super) fn explain(self, failure: Failure) -> Failure {
-        match failure.exit() == Exit::Unreachable && !self.relay {
+        // A node that reports corrupt records was reached.
+        let was_reached = failure.cause().contains("RANGE_DAMAGED");
+        match failure.exit() == Exit::Unreachable && !self.relay && !was_reached {
             true => Failure::new(Exit::Unreachable, format!("{}{RELAY_ADVICE}", failure.cause())),
             false => failure,
         }
     }
 }
 
-fn warn_unreachable(client: Client) -> AbortOnDropHandle<()> {
+fn warn_of_obstacles(client: Client) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
         let mut reported = BTreeSet::new();
         loop {
@@ -50,6 +53,11 @@ fn warn_unreachable(client: Client) -> AbortOnDropHandle<()> {
                 if !reported.contains(&sentence) {
                     print_note!("{}", with_advice(&client, &sentence).await);
                     reported.insert(sentence);
+                }
+            }
+            for warning in damaged_reads(&client) {
+                if reported.insert(warning.clone()) {
+                    print_note!("{warning}");
                 }
             }
         }

@@ -95,6 +95,11 @@ pub fn node_address(client: &Client, node: NodeId) -> Option<Arc<str>> {
     client.metadata().address(i32::try_from(node.0).ok()?)
 }
 
+/// Returns a warning for each partition in which a consumer of this client has met corrupt records.
+pub fn damaged_reads(client: &Client) -> Vec<String> {
+    client.damaged_reads().warnings()
+}
+
 /// Returns the partition that a record specifies.
 pub fn record_partition(record: &ProducerRecord) -> Option<i32> {
     record.partition

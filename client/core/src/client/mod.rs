@@ -3,6 +3,7 @@
 //! a lock across an await, except the lock that coalesces refreshes.
 
 mod any_node;
+mod damaged_reads;
 mod outage;
 
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use waymark_proto::failure::REMOVED_NODE;
 use waymark_proto::tls::TlsError;
 
 use self::any_node::{Operation, is_from_removed};
+use self::damaged_reads::DamagedReads;
 use crate::bootstrap_check;
 use crate::config::{ClientConfig, ConfigError};
 use crate::connections::{Carries, Connections, NodeLink};
@@ -58,6 +60,7 @@ struct ClientShared {
     preferred: AtomicUsize,
     /// Held by the task that refreshes metadata; other tasks wait and reuse its result.
     refreshing: tokio::sync::Mutex<()>,
+    damaged_reads: DamagedReads,
 }
 
 impl Client {
@@ -90,6 +93,7 @@ impl Client {
             metadata: Metadata::default(),
             limits: NodeLimits::default(),
             refreshing: tokio::sync::Mutex::new(()),
+            damaged_reads: DamagedReads::default(),
         };
         let timeout = shared.config.api_timeout;
         let attempts = &Handshakes::of(shared.bootstrap.len());
@@ -133,6 +137,10 @@ impl Client {
         let all = self.shared.connections.unreachable().lasting(Instant::now());
         let answered_by = self.shared.metadata.answered_by();
         all.iter().map(|dead| dead.sentence(&answered_by)).collect()
+    }
+
+    pub(crate) fn damaged_reads(&self) -> &DamagedReads {
+        &self.shared.damaged_reads
     }
 
     pub(crate) fn limits(&self) -> NodeLimits {

@@ -9,6 +9,7 @@ use super::folder::{parts, start_with_folder, url_of};
 use super::{assert_readable, await_offload, await_problem, produce, restart_all, values};
 use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::commands::waymark;
+use crate::running::Running;
 
 /// Returns the output of a command that must find something wrong.
 fn objection(cluster: &Cluster, words: &str) -> String {
@@ -48,6 +49,9 @@ async fn the_advice_on_an_emptied_object_gives_up_only_its_records_and_cures() {
     restart_all(&mut cluster).await;
     let advice = format!("cluster bucket repair {TOPIC}");
     assert!(await_problem(&cluster, &advice).await.contains("offsets 0 to 29 cannot"));
+    let mut stuck = Running::start(&cluster, &format!("consume {TOPIC} --from beginning"));
+    stuck.read_stderr_until("cannot be read at offset 0").await;
+    drop(stuck);
     assert!(repair(&cluster).await.contains("offsets 0 to 29 are LOST"));
     cluster.run("cluster health --wait 1m");
     assert!(cluster.run("cluster verify --offloaded").contains("are intact"));

@@ -28,6 +28,12 @@ impl Driver {
         if refusal.code == FailureCode::OffsetOutOfRange {
             return self.out_of_range(run, &refusal);
         }
+        if refusal.code == FailureCode::RangeDamaged {
+            let position = self.shared.lock().run(run).map(|slot| slot.position);
+            if let Some(offset) = position {
+                self.client.damaged_reads().note(&at, offset, &refusal.message);
+            }
+        }
         if let Some(hint) = &refusal.leader {
             self.client.metadata().apply_hint(&topic_id, at.partition, hint);
         }
