@@ -88,6 +88,9 @@ fn cure(code: ResponseError) -> &'static str {
         ResponseError::ClusterAuthorizationFailed => {
             ". Grant the mirror's user DESCRIBE on the cluster there"
         }
+        ResponseError::KafkaStorageError => {
+            ". If this lasts, check the source for a failed disk or corrupt records"
+        }
         _ => "",
     }
 }

@@ -168,10 +168,11 @@ impl Mirror {
     pub(crate) async fn lacking_settings(&self) -> Result<Vec<String>> {
         let sentence = |topic: &PlannedTopic| {
             let lacking = topic_settings::lacking(topic.present.as_ref()?, &topic.omitted_settings);
-            let cure = "set that there with `waymark topic alter`; tiering needs a bucket";
             let (name, listed) = (&topic.name, lacking.join(", "));
+            let bucket = if listed.contains("remote.") { "; tiering needs a bucket" } else { "" };
+            let advice = format!("set that there with `waymark topic alter`{bucket}");
             (!lacking.is_empty())
-                .then(|| format!("topic {name}: the standby lacks {listed}: {cure}"))
+                .then(|| format!("topic {name}: the standby lacks {listed}: {advice}"))
         };
         Ok(self.plan_topics().await?.iter().filter_map(sentence).collect())
     }

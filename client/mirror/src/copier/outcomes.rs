@@ -39,7 +39,9 @@ fn copy_of<'a>(
 fn pause_after(mirror: &Mirror, at: &TopicPartition, error: &MirrorError) -> Duration {
     let is_routine = match error {
         MirrorError::Source { code, .. } => {
-            code.is_retriable() || *code == ResponseError::OffsetOutOfRange
+            // Corruption at the source lasts until an operator repairs it.
+            (code.is_retriable() && *code != ResponseError::KafkaStorageError)
+                || *code == ResponseError::OffsetOutOfRange
         }
         MirrorError::NotYet(_) => true,
         MirrorError::Destination(error) => matches!(
