@@ -110,7 +110,7 @@ impl Guard {
         let Topic { id, name, .. } = admin.topic(topic).await?;
         let described = admin.describe_mirrors(Some(vec![id]), deadline).await?;
         let mut partitions = described.iter().flat_map(|topic| &topic.partitions);
-        let has_ended = partitions.any(|one| advice_for_a_standby("", &one.progress).is_some());
+        let has_ended = partitions.any(|one| advice_for_a_standby("", one).is_some());
         let is_own = admin.topic_mirror(id).is_none_or(|mirror| mirror.is_promoted);
         if has_ended || is_own {
             return Ok(());

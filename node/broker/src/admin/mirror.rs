@@ -48,7 +48,9 @@ pub struct DescribedMirrorPartition {
     pub lag_ms: Option<i64>,
     /// See [`MirrorProgress::silent_ms`].
     pub silent_ms: Option<i64>,
-    /// What is wrong, with the cure.
+    /// Whether offloaded records are unreadable, in a copy that the mirror still fills.
+    pub is_damaged_copy: bool,
+    /// What is wrong, and how to fix it.
     pub warning: Option<String>,
 }
 

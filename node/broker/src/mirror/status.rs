@@ -18,6 +18,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use crate::admin::{DescribedMirror, DescribedMirrorPartition, Problem, Topic};
 use crate::core::BrokerCore;
 use crate::fetch::is_mirror;
+use crate::tiering::advice_for_a_damaged_copy;
 
 /// How long the check of health waits for the leaders of mirror partitions.
 const HEALTH_PATIENCE: Duration = Duration::from_secs(1);
@@ -73,14 +74,16 @@ pub(super) async fn describe(
     let statuses =
         if ids.is_empty() { BTreeMap::new() } else { core.statuses(&ids, deadline).await };
     let now_ms = core.env.clock.now_ms();
-    for DescribedMirror { topic, partitions, .. } in &mut described {
+    for DescribedMirror { topic, partitions, mirror } in &mut described {
+        let is_copy = mirror.as_ref().is_some_and(|mirror| !mirror.is_promoted);
         let at = |number| TopicPartition { topic: topic.id, partition: PartitionId(number) };
         let own = statuses.range(at(0)..=at(i32::MAX));
-        partitions.extend(own.filter_map(|(_, status)| partition(&topic.name, status, now_ms)));
+        partitions
+            .extend(own.filter_map(|(_, status)| partition(&topic.name, is_copy, status, now_ms)));
         if is_passive {
             for partition in partitions.iter_mut() {
-                partition.warning = advice_for_a_standby(&topic.name, &partition.progress)
-                    .or(partition.warning.take());
+                partition.warning =
+                    advice_for_a_standby(&topic.name, partition).or(partition.warning.take());
             }
         }
     }
@@ -101,10 +104,14 @@ fn listed(catalog: &Catalog, topics: Option<Vec<TopicId>>) -> Vec<DescribedMirro
 
 fn partition(
     topic: &str,
+    is_copy: bool,
     status: &PartitionStatus,
     now_ms: i64,
 ) -> Option<DescribedMirrorPartition> {
     let progress = status.mirror?;
+    let is_damaged = status.tiers.is_some_and(|tiers| tiers.is_damaged);
+    let is_damaged_copy = is_damaged && is_copy && progress.stop.is_none();
+    let of_damage = is_damaged_copy.then(|| damage_warning(topic));
     Some(DescribedMirrorPartition {
         partition: status.at.partition.0,
         log_start: status.log_start,
@@ -112,7 +119,8 @@ fn partition(
         progress,
         lag_ms: progress.lag_ms(status.high_watermark, now_ms),
         silent_ms: progress.silent_ms(now_ms),
-        warning: warning(topic, status, &progress, now_ms),
+        is_damaged_copy,
+        warning: of_damage.or_else(|| warning(topic, status, &progress, now_ms)),
     })
 }
 
@@ -128,7 +136,7 @@ fn warning(
     }
     if progress.is_abandoned(now_ms) {
         let what = "no data has arrived from the mirror recently. Start `waymark mirror run`, or \
-                    check its log to see why it cannot reach the source";
+                    check its log to see why it cannot read from the source";
         return Some(what.to_owned());
     }
     let verify = SuggestedCommand::new("mirror verify").operand(topic);
@@ -140,9 +148,21 @@ fn warning(
     })
 }
 
+fn damage_warning(topic: &str) -> String {
+    format!(
+        "offloaded records of the copy are missing or corrupt in the bucket. Restore the objects, \
+         if you can. {}",
+        advice_for_a_damaged_copy(topic)
+    )
+}
+
 /// Says why only a new copy mends a topic of a standby, which promotes no single topic.
-pub(crate) fn advice_for_a_standby(topic: &str, progress: &MirrorProgress) -> Option<String> {
+pub(crate) fn advice_for_a_standby(
+    topic: &str,
+    partition: &DescribedMirrorPartition,
+) -> Option<String> {
     use MirrorProblemKind::{Deleted, Diverged, Recreated};
+    let progress = &partition.progress;
     let kind = progress.stop.and_then(|stop| MirrorProblemKind::try_from(stop.kind).ok());
     let why = match kind {
         Some(Deleted) => {
@@ -156,6 +176,7 @@ pub(crate) fn advice_for_a_standby(topic: &str, progress: &MirrorProgress) -> Op
         Some(Diverged) => {
             "the primary cluster no longer has records that were copied. To copy the topic again"
         }
+        None if partition.is_damaged_copy => return Some(damage_warning(topic)),
         None if progress.unverified_below.is_some() => {
             "the copy has lagged by more than delete.retention.ms, so it may have missed a \
              tombstone. If `waymark mirror verify` with the pair's --config finds a difference, \

@@ -103,7 +103,9 @@ impl BundleAdmin for Broker {
         let repair = Box::pin(repair::next_bundle(&partition, from, mode));
         timeout_at(deadline, repair).await.map_err(|_| too_slow())?.map_err(|error| match error {
             RepairError::Interrupted => failure(FailureCode::Overloaded, error.to_string()),
-            RepairError::Inactive(_) | RepairError::AbortedListLost { .. } => {
+            RepairError::Inactive(_)
+            | RepairError::AbortedListLost { .. }
+            | RepairError::LiveCopy { .. } => {
                 failure(FailureCode::PolicyViolation, error.to_string())
             }
             RepairError::Claim(error) => unproven(error),

@@ -56,6 +56,17 @@ impl<'a> PartitionBundles<'a> {
             .unwrap_or_default()
     }
 
+    /// Returns whether a mirror still fills the partition, so that its source may have the records.
+    pub(super) fn is_live_copy(&self) -> bool {
+        let at = self.folder.at;
+        let is_unpromoted = self.core.catalog(|catalog| {
+            let mirror = catalog.topic(at.topic).and_then(|topic| topic.mirror.as_ref());
+            mirror.is_some_and(|mirror| !mirror.is_promoted)
+        });
+        let has_stopped = self.shard.read(|state| state.partition(at)?.mirror?.stop).is_some();
+        is_unpromoted.unwrap_or(true) && !has_stopped
+    }
+
     pub(super) fn bundles(&self) -> Vec<Bundle> {
         self.remote(|remote| remote.bundles().clone().into())
     }
@@ -201,9 +212,22 @@ fn last_resort(partition: &PartitionBundles<'_>, topic: &str) -> String {
         let verify = SuggestedCommand::new("cluster verify").operand(topic).flag("offloaded");
         return format!("Run `{verify}` to have the partition's leader check them");
     }
+    if partition.is_live_copy() {
+        return advice_for_a_damaged_copy(topic);
+    }
     let repair = SuggestedCommand::new("cluster bucket repair").operand(topic);
     format!(
         "Otherwise, `{repair}` shows which records are lost, and lets you accept the loss of only \
          those records"
+    )
+}
+
+/// A repair would leave a gap that nothing reports, although the source may have the records.
+pub(crate) fn advice_for_a_damaged_copy(topic: &str) -> String {
+    let delete = SuggestedCommand::new("topic delete").operand(topic);
+    format!(
+        "Otherwise, if the source can still read the topic, copy it again: run `{delete}` on the \
+         cluster with the copy, not on the source. If the source is lost, fail over first, and \
+         then repair the topic"
     )
 }

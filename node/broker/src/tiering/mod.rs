@@ -34,6 +34,7 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 
+pub(crate) use self::damage::advice_for_a_damaged_copy;
 pub(crate) use self::limits::BundleLimits;
 use self::status::BucketStatus;
 pub(crate) use self::sweep::{SweepError, sweep_after_erasure, sweep_deleted_topics};

@@ -17,7 +17,7 @@ use waymark_proto::batch::filler;
 use waymark_proto::batch::header::{ReceivedBatch, TRANSACTIONAL, field};
 
 use super::claim::{self, ClaimError};
-use super::damage::PartitionBundles;
+use super::damage::{PartitionBundles, advice_for_a_damaged_copy};
 use crate::admin::RepairedBundle;
 use crate::core::PROPOSAL_TIME;
 
@@ -40,10 +40,17 @@ pub(super) enum RepairError {
     #[error(
         "the lost transaction marker at offset {marker_offset} lists the aborted transactions from \
          offset {first_offset} on, so a repair would expose their records as committed. Restore \
-         the object. Otherwise, copy the intact records that you need, and delete all records up \
-         to that marker"
+         the object. Otherwise, back up the cluster and restore it, both with --accept-loss, \
+         which rebuilds the list and keeps every intact record. You can also give up all records \
+         up to that marker, by deleting the records before offset {}",
+        marker_offset + 1
     )]
     AbortedListLost { first_offset: i64, marker_offset: i64 },
+    #[error(
+        "the topic is a mirror's copy, and a repair would drop records that its source may still \
+         have. Restore the objects, if you can. {advice}"
+    )]
+    LiveCopy { advice: String },
 }
 
 /// What a repair may change.
@@ -97,16 +104,23 @@ pub(super) async fn next_bundle(
     let Some(old) = bundles.into_iter().find(is_next) else { return Ok(None) };
     let mut rebuilt = RebuiltBundle::begin(partition, old, mode).ok_or(RepairError::Interrupted)?;
     rebuilt.add_all(partition, &listing, &check.needed).boxed().await?;
-    check_aborted_lists(partition, &rebuilt.lost)?;
+    let loses_from_a_copy = !rebuilt.lost.is_empty() && partition.is_live_copy();
+    if !loses_from_a_copy {
+        check_aborted_lists(partition, &rebuilt.lost)?;
+    }
     // A folder that was unmounted meanwhile would make every record look lost.
     claim::check(tiering, store, folder.cluster, false).await?;
     let repaired = RepairedBundle { next_offset: old.next_offset, lost: rebuilt.lost.clone() };
-    if mode == RepairMode::AcceptLoss || repaired.lost.is_empty() {
+    if (mode == RepairMode::AcceptLoss && !loses_from_a_copy) || repaired.lost.is_empty() {
         rebuilt.replace_old(partition).boxed().await?;
     } else {
         for lost in rebuilt.lost {
             partition.mark(&old, lost, true).await;
         }
+    }
+    if loses_from_a_copy {
+        let topic = core.topic_name(folder.at.topic).unwrap_or_default();
+        return Err(RepairError::LiveCopy { advice: advice_for_a_damaged_copy(&topic) });
     }
     Ok(Some(repaired))
 }

@@ -164,7 +164,12 @@ pub(super) fn publish(tiering: &Tiering, store: &BundleStore) {
     let failure = report.error.clone().map(|error| tiering.bucket_note(with_backlog(error)));
     // In a wrong or unmounted folder every object is missing, and a repair is no cure.
     let damage = if report.has_claim { damage::problems(tiering, store) } else { Vec::new() };
-    report.damage = damage.first().map(|first| format!("{}: {}", first.subject, first.message));
+    let others = match damage.len() {
+        0 | 1 => "",
+        _ => ". Other partitions are affected too, which `waymark cluster health` lists",
+    };
+    report.damage =
+        damage.first().map(|first| format!("{}: {}{others}", first.subject, first.message));
     let problems = failure.into_iter().chain(damage).collect();
     tiering.core.consensus.set_bucket_report(Some(report), problems);
 }

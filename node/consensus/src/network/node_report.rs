@@ -183,6 +183,7 @@ fn status_to(status: PartitionStatus) -> peer::PartitionStand {
             offloaded_bytes: tiers.offloaded_bytes,
             due_at_ms: tiers.due_at_ms,
             due_after_bytes: tiers.due_after_bytes,
+            is_damaged: tiers.is_damaged,
         }),
     }
 }
@@ -209,6 +210,7 @@ fn status_from(status: peer::PartitionStand) -> Result<PartitionStatus, Malforme
             offloaded_bytes: tiers.offloaded_bytes,
             due_at_ms: tiers.due_at_ms,
             due_after_bytes: tiers.due_after_bytes,
+            is_damaged: tiers.is_damaged,
         }),
     })
 }
@@ -316,6 +318,7 @@ mod tests {
                 offloaded_bytes: 800,
                 due_at_ms: Some(11),
                 due_after_bytes: Some(12),
+                is_damaged: true,
             }),
         }
     }

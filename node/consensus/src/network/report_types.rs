@@ -209,4 +209,6 @@ pub struct TierStatus {
     pub due_at_ms: Option<i64>,
     /// The growth after which it is due by size.
     pub due_after_bytes: Option<u64>,
+    /// Whether the shard knows of offloaded records that are missing or corrupt.
+    pub is_damaged: bool,
 }

@@ -24,6 +24,7 @@ struct Tiers {
     local: Vec<SegmentInfo>,
     retention: LocalRetention,
     segment_bytes: i64,
+    is_damaged: bool,
 }
 
 impl Shard {
@@ -46,6 +47,7 @@ impl Shard {
                 local,
                 retention: if tiering.is_copy_disabled { NEVER } else { retention },
                 segment_bytes: view.settings.segment_bytes,
+                is_damaged: view.remote.is_some_and(|remote| !remote.damaged().is_empty()),
             })
         })
     }
@@ -76,6 +78,7 @@ impl Tiers {
             offloaded_bytes: self.offloaded_bytes,
             due_at_ms: by_age.map(|(date_ms, keep_ms)| date_ms.saturating_add(keep_ms)),
             due_after_bytes: by_size.map(|(oldest, limit)| self.growth_until_due(oldest, limit)),
+            is_damaged: self.is_damaged,
         }
     }
 

@@ -9,7 +9,8 @@ use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::commands::waymark;
 use crate::mirror::losses::{await_verdict, lose_first_records, single_node};
 use crate::mirror::standby::produce;
-use crate::tiering::cluster_with;
+use crate::tiering::folder::parts;
+use crate::tiering::{await_offload, cluster_with};
 
 /// Pairs a single node that has [`TOPIC`] with this standby.
 async fn paired_with(west: Cluster) -> OpenPair {
@@ -164,4 +165,27 @@ async fn a_standby_that_has_lost_its_first_records_names_them_and_a_rejoin_saves
     let save = pair.east.path("saved".to_owned());
     let rejoin = format!("standby rejoin --save {} {} --output json", save.display(), pair.config);
     await_verdict(&pair.east, &rejoin, 4, r#""records":1000"#).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_with_a_corrupt_bucket_is_not_ready_until_it_has_copied_the_topic_again() {
+    const DAMAGE: &str = "offloaded records of the copy are missing or corrupt";
+    let bucket = tempfile::tempdir().unwrap();
+    let west = cluster_with(&format!("url = 'file://{}'", bucket.path().display()));
+    let pair = paired_with(west.begin().await).await;
+    produce(&pair.east, TOPIC, 0..1_000);
+    let _mirror = pair.start_mirror();
+    pair.await_check(|printed| printed.contains("not copied: 0 records of 1")).await;
+    pair.west.run(&format!("topic alter {TOPIC} --set remote.storage.enable=true"));
+    await_offload(&pair.west, TOPIC).await;
+    parts(bucket.path()).await.iter().for_each(|part| fs::remove_file(part).unwrap());
+
+    await_verdict(&pair.west, "cluster verify --offloaded", 4, "CORRUPT").await;
+    await_problem(&pair, DAMAGE).await;
+    pair.assert_refused("switch --to west --wait 1s", DAMAGE);
+    let refusal = pair.west.fail(&format!("cluster bucket repair {TOPIC} --accept-loss"));
+    assert!(refusal.contains(&format!("waymark topic delete {TOPIC}")), "{refusal}");
+    pair.west.run(&format!("topic delete {TOPIC}"));
+    pair.await_check(|printed| printed.contains("not copied: 0 records of 1")).await;
+    assert_eq!(count(&pair.west, TOPIC), 1_000);
 }

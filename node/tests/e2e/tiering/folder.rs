@@ -29,7 +29,7 @@ pub(super) async fn start_with_folder() -> (TempDir, Cluster) {
 }
 
 /// Returns the files of the objects that hold records.
-pub(super) async fn parts(root: &Path) -> Vec<PathBuf> {
+pub(crate) async fn parts(root: &Path) -> Vec<PathBuf> {
     let bucket = open(&format!("url = '{}'", url_of(root)), &[], "no server");
     let names: Vec<String> =
         bucket.list("").map_ok(|object| object.name).try_collect().await.unwrap();

@@ -2,7 +2,7 @@
 //! the answers that it never gives. No test reaches a cloud.
 
 mod contract;
-mod folder;
+pub(crate) mod folder;
 mod guide;
 mod mishaps;
 mod refusals;
@@ -68,7 +68,7 @@ fn assert_readable(cluster: &Cluster, count: u32) {
 }
 
 /// Waits until no record of a topic is on the disks.
-async fn await_offload(cluster: &Cluster, topic: &str) {
+pub(crate) async fn await_offload(cluster: &Cluster, topic: &str) {
     let admin = cluster.client().await.admin();
     eventually(&format!("{topic} is in the bucket"), async || {
         let partitions = admin.describe_topic(topic).await.map(|topic| topic.partitions.len());
