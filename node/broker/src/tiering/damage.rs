@@ -63,7 +63,7 @@ impl<'a> PartitionBundles<'a> {
             let mirror = catalog.topic(at.topic).and_then(|topic| topic.mirror.as_ref());
             mirror.is_some_and(|mirror| !mirror.is_promoted)
         });
-        let has_stopped = self.shard.read(|state| state.partition(at)?.mirror?.stop).is_some();
+        let has_stopped = self.shard.read(|state| state.mirror_progress(at)?.stop).is_some();
         is_unpromoted.unwrap_or(true) && !has_stopped
     }
 
