@@ -129,7 +129,14 @@ mod tests {
         };
         let local = parts.iter().zip(0..).map(segment).collect();
         let retention = LocalRetention { ms, bytes };
-        Tiers { local_start: 0, offloaded_bytes: 0, local, retention, segment_bytes: 100 }
+        Tiers {
+            local_start: 0,
+            offloaded_bytes: 0,
+            local,
+            retention,
+            segment_bytes: 100,
+            is_damaged: false,
+        }
     }
 
     fn due(tiers: &Tiers) -> (Option<i64>, Option<u64>) {
