@@ -1,5 +1,6 @@
 //! Checks that the threads of the blocking pool do not retain freed memory. The test has a program
 //! of its own, because it needs the node's allocator and measures the whole process.
+#![cfg(test)]
 #![cfg(target_os = "linux")]
 #![allow(clippy::disallowed_methods, reason = "the test needs real threads")]
 

@@ -20,7 +20,7 @@ impl DamagedReads {
                 "{at} cannot be read at offset {offset}: {cause}. The consumer keeps retrying; if \
                  this lasts, see `waymark cluster health`"
             );
-            tracing::warn!(target: "waymark_client::consumer::driver::failed", "{warning}");
+            tracing::warn!(target: "waymark_client::client::damaged_reads", "{warning}");
             all.insert(at.clone(), (offset, warning));
         }
     }
