@@ -1,6 +1,7 @@
 //! The addresses advertised to clients and peers. Never advertises `0.0.0.0`: a node that listens
 //! on a wildcard address advertises its host name, unless a setting overrides that.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::section::is_every_address;
@@ -94,6 +95,15 @@ impl Config {
         }
         self.nodes = nodes;
         derived
+    }
+
+    /// Returns a Kafka address that several listed nodes have. [`Self::derive_addresses`] gives the
+    /// same one to all nodes that share a host.
+    #[must_use]
+    pub fn shared_kafka_address(&self) -> Option<&str> {
+        let mut seen = BTreeSet::new();
+        let mut addresses = self.nodes.iter().map(|node| node.kafka.as_str());
+        addresses.find(|address| !address.is_empty() && !seen.insert(*address))
     }
 
     /// Checks that a node with seeds has an id of its own, and that they can reach it.

@@ -235,6 +235,18 @@ fn nodes_that_list_no_address_for_kafkas_clients_have_one_at_the_same_port() {
 }
 
 #[test]
+fn nodes_on_one_host_that_list_no_kafka_address_share_one() {
+    let list = r#"nodes = [{ id = 1, client = "a:1", peer = "a:2" }, { id = 2, client = "a:3", peer = "a:4" }]"#;
+    let shared = |environment: &[(&str, &str)]| {
+        let mut config = with_environment(&format!("[cluster]\n{list}"), environment).unwrap();
+        config.derive_addresses("web");
+        config.shared_kafka_address().map(str::to_owned)
+    };
+    assert_eq!(shared(&[("WAYMARK_LISTEN_KAFKA", "0.0.0.0:9092")]).unwrap(), "a:9092");
+    assert_eq!(shared(&[]), None);
+}
+
+#[test]
 fn a_node_tells_the_address_that_it_is_given_for_others() {
     let text = "[listen]\nclient = \"0.0.0.0:9\"\n[advertise]\nclient = \"shop.example:7001\"";
     let mut config = parse(text).unwrap();

@@ -181,6 +181,13 @@ fn advertise_reachable_addresses(config: &mut Config) {
             derived.setting
         );
     }
+    if let Some(address) = config.shared_kafka_address() {
+        tracing::warn!(
+            address,
+            "several nodes are advertised at the same Kafka address, so Kafka clients cannot reach \
+             all partitions; set `kafka` for each node in cluster.nodes"
+        );
+    }
 }
 
 /// Reads a node's configuration from a file, with overrides from the environment.
