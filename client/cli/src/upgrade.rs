@@ -101,8 +101,14 @@ fn shown(reported: &UpgradeOutput) -> String {
 
 /// Returns the operator's next step.
 fn next_step(reported: &UpgradeOutput) -> &'static str {
+    let mut inactive = reported.features.iter().filter(|feature| !feature.active);
+    let is_needed = |name| reported.nodes.iter().any(|node| node.needed_features.contains(name));
     if reported.finished {
         "The upgrade is finished: all features that the nodes support are active."
+    } else if inactive.any(|feature| is_needed(&feature.name)) {
+        "An attempt to finish the upgrade was interrupted. A node whose disk needs an inactive \
+         feature can no longer be rolled back. Once every node runs the new version, run `waymark \
+         cluster upgrade --finish` again."
     } else if reported.features.iter().all(|feature| feature.active || feature.supported) {
         "Every node runs the new version, and can still be rolled back. `waymark cluster upgrade \
          --finish` permanently activates the features that are ready."
@@ -127,6 +133,16 @@ mod tests {
         assert!(shown(&upgrade(false, false, &[])).ends_with("rolled back to its old version."));
         assert!(shown(&upgrade(true, false, &[])).contains("waymark cluster upgrade --finish"));
         assert!(shown(&upgrade(true, true, &[])).contains("finished"));
+    }
+
+    #[test]
+    fn no_rollback_is_promised_after_an_interrupted_finish() {
+        let mut reported = upgrade(true, false, &[]);
+        let (version, features) = (String::new(), vec!["a".to_owned()]);
+        let needed_features = features.clone();
+        reported.nodes =
+            vec![UpgradeNode { node_id: 1, alive: true, version, features, needed_features }];
+        assert!(next_step(&reported).contains("can no longer be rolled back"));
     }
 
     #[test]

@@ -30,8 +30,8 @@ pub(crate) async fn finish_upgrade(core: &BrokerCore, deadline: Instant) -> Resu
 fn unfinished(inactive: Features) -> Option<Problem> {
     let message = format!(
         "the upgrade is not finished, so these features are not active yet: {inactive}. Once every \
-         node runs the new release, run `waymark cluster upgrade --finish`. Until then, you can \
-         roll any node back to its previous release"
+         node runs the new release, run `waymark cluster upgrade --finish`. Until you first \
+         run that command, you can roll any node back to its previous release"
     );
     (!inactive.is_empty()).then_some(Problem { subject: "upgrade".to_owned(), message })
 }

@@ -54,7 +54,10 @@ pub enum UpgradeError {
         lacks: String,
     },
     /// A node has not persisted the features, so an older program could still start there.
-    #[error("node {node} has not recorded the new features on its disk: {reason}")]
+    #[error(
+        "node {node} has not recorded the new features on its disk: {reason}. Other nodes may have, \
+         and then cannot be rolled back, so repeat the command once that node is up"
+    )]
     NotNoted {
         /// The node.
         node: NodeId,
