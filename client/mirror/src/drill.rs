@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kafka_protocol::error::ResponseError;
+use waymark_client_core::internal::words::span;
 use waymark_client_core::{Admin, MirrorGroupState, MirrorState, MirrorTopic};
 use waymark_macros::boxed;
 use waymark_proto::mirror_words::{FOLLOW_DELETIONS, LOST_START};
@@ -17,6 +18,10 @@ use crate::error::Result;
 use crate::findings::FindingKind;
 use crate::options::MirrorOptions;
 use crate::source::PartitionOffsets;
+
+/// A mirror refreshes the figures of an idle partition well within this time.
+const OUTDATED_MS: i64 = 45_000;
+const OUTDATED: &str = "more records may be missing than are counted";
 
 /// The records of a topic that only the source has.
 #[derive(Debug, Clone, serde::Serialize)]
@@ -84,6 +89,14 @@ fn topic_problems(topic: &MirrorTopic) -> impl Iterator<Item = String> {
     all.map(|problem| format!("topic {}: {problem}", topic.name))
 }
 
+/// A mirror that still reports may have stopped reading one topic long before.
+fn outdated_figures(topics: &[MirrorTopic]) -> Option<String> {
+    let outdated = topics.iter().filter(|topic| topic.silent_ms > Some(OUTDATED_MS));
+    let oldest = outdated.max_by_key(|topic| topic.silent_ms)?;
+    let (name, age) = (&oldest.name, span(oldest.silent_ms?));
+    Some(format!("{OUTDATED}: the oldest figure, that of topic {name}, is from {age} ago"))
+}
+
 fn no_cut(options: &MirrorOptions) -> String {
     let cure = match options.consistent_offsets {
         true => "keep `waymark mirror run` running",
@@ -141,6 +154,7 @@ impl Drill {
             ..Self::default()
         };
         drill.problems.extend(Box::pin(unlisted_groups(admin, &status.silent_nodes)).await);
+        drill.notes.extend(outdated_figures(&status.topics));
         drill.problems.extend(report.cut_age_ms.is_none().then(|| no_cut(options)));
         let lost = report.findings.iter().filter(|finding| finding.text.contains(LOST_START));
         drill.lost_starts = lost.map(|finding| finding.topic.clone()).collect();
@@ -226,6 +240,7 @@ impl Mirror {
             drill.problems.insert(why.to_owned());
         }
         drill.asked_source = true;
+        drill.notes.retain(|note| !note.starts_with(OUTDATED));
         drill.problems.extend(uncopied.iter().map(|(topic, why)| format!("topic {topic}: {why}")));
         drill.notes.extend(omitted);
         let is_known = |name: &str| {
@@ -298,5 +313,22 @@ impl Mirror {
         let excluded = groups.filter(|group| !self.options.groups.has(&group.name));
         let why = "it is excluded, so its offsets are not copied";
         excluded.map(|group| format!("group {:?}: {why}", group.name)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn silent_for(silent_ms: i64) -> MirrorTopic {
+        let partition = wire::MirrorPartition { silent_ms: Some(silent_ms), ..Default::default() };
+        MirrorTopic::of(&wire::MirrorTopic { partitions: vec![partition], ..Default::default() })
+    }
+
+    #[test]
+    fn the_oldest_figure_is_named_only_if_it_is_outdated() {
+        assert_eq!(outdated_figures(&[silent_for(1_000)]), None);
+        let note = outdated_figures(&[1_000, 600_000, 50_000].map(silent_for)).unwrap();
+        assert!(note.starts_with(OUTDATED) && note.contains(&span(600_000)), "{note}");
     }
 }
