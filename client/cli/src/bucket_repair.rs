@@ -73,6 +73,14 @@ pub(super) async fn run(
             partitions,
         };
         context.out.either(&output, repair_text)?;
+        let has_loss = output.partitions.iter().any(|repair| !repair.lost_offsets.is_empty());
+        if has_loss && admin.mirror_status().await.is_ok_and(|status| status.pair.is_some()) {
+            print_note!(
+                "The other cluster of the standby pair may still have these records, so read them \
+                 there as soon as you can. After a failover, do that before `waymark standby \
+                 rejoin --replace`, which deletes a diverged topic without saving them."
+            );
+        }
     }
     match first_error {
         Some(error) => Err(error.into()),
