@@ -6,7 +6,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep};
 use waymark_client_core::{Admin, MirrorTopic, TopicPartition};
 use waymark_macros::boxed;
-use waymark_proto::mirror_words::{LOST_START, loss_in};
+use waymark_proto::mirror_words::{DAMAGED_COPY, LOST_START, loss_in};
 use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 
@@ -88,6 +88,11 @@ pub async fn force_promotion(admin: &Admin, names: &[String]) -> Result<Vec<Mirr
         topic
     };
     Ok(topics.iter().map(with_losses).collect())
+}
+
+/// Returns whether a copy cannot become complete until an operator acts.
+pub(crate) fn needs_an_operator(copy: &wire::MirrorPartition) -> bool {
+    copy.problem.is_some() || copy.needs_verify || copy.warning.contains(DAMAGED_COPY)
 }
 
 fn waits(why: String) -> MirrorError {
@@ -220,9 +225,7 @@ impl Mirror {
         if !self.is_source_of(topic) {
             return Err(refused("it mirrors a different cluster than this source"));
         }
-        if let Some(stopped) =
-            topic.partitions.iter().find(|own| own.problem.is_some() || own.needs_verify)
-        {
+        if let Some(stopped) = topic.partitions.iter().find(|own| needs_an_operator(own)) {
             return Err(MirrorError::Refused(format!(
                 "{name}/{}: {}",
                 stopped.partition, stopped.warning

@@ -18,6 +18,7 @@ use crate::error::{MirrorError, Result};
 use crate::group_survey::{ComparedGroup, TopicsByName, by_name};
 use crate::lost_starts::KnownStarts;
 use crate::offset_rounds::OffsetRounds;
+use crate::promotion::needs_an_operator;
 
 /// The process counts as running while its last cut is younger than so many intervals.
 const FRESH_INTERVALS: u32 = 4;
@@ -113,7 +114,7 @@ impl HandOver<'_> {
     ) -> Result<()> {
         for topic in topics {
             let mut partitions = topic.partitions.iter();
-            if let Some(own) = partitions.find(|own| own.problem.is_some() || own.needs_verify) {
+            if let Some(own) = partitions.find(|own| needs_an_operator(own)) {
                 let (name, number) = (name_of(topic), own.partition);
                 return Err(match follows_deletions && has_lost_source(own) {
                     true => waits(format_args!(

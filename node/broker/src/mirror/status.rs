@@ -12,7 +12,7 @@ use waymark_node_state::mirror::MirrorProgress;
 use waymark_proto::failure::Result;
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 use waymark_proto::mirror::{MirrorProblemKind, problem_text};
-use waymark_proto::mirror_words::FOLLOW_DELETIONS;
+use waymark_proto::mirror_words::{DAMAGED_COPY, FOLLOW_DELETIONS};
 use waymark_proto::suggested_command::SuggestedCommand;
 
 use crate::admin::{DescribedMirror, DescribedMirrorPartition, Problem, Topic};
@@ -150,8 +150,7 @@ fn warning(
 
 fn damage_warning(topic: &str) -> String {
     format!(
-        "offloaded records of the copy are missing or corrupt in the bucket. Restore the objects, \
-         if you can. {}",
+        "{DAMAGED_COPY} in the bucket. Restore the objects, if you can. {}",
         advice_for_a_damaged_copy(topic)
     )
 }

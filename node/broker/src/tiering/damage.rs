@@ -227,7 +227,7 @@ pub(crate) fn advice_for_a_damaged_copy(topic: &str) -> String {
     let delete = SuggestedCommand::new("topic delete").operand(topic);
     format!(
         "Otherwise, if the source can still read the topic, copy it again: run `{delete}` on the \
-         cluster with the copy, not on the source. If the source is lost, fail over first, and \
-         then repair the topic"
+         cluster with the copy, not on the source. If the source is lost, fail over or promote \
+         the topic with --force, and then repair it"
     )
 }

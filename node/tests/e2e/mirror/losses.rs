@@ -7,7 +7,8 @@ use crate::cluster::{Cluster, Program, TOPIC, eventually};
 use crate::commands::waymark;
 use crate::kafka_clients::secured::cluster::{PASSWORD, SecuredCluster, SecuredPort};
 use crate::running::Running;
-use crate::tiering::cluster_with;
+use crate::tiering::folder::parts;
+use crate::tiering::{await_offload, cluster_with};
 
 pub(crate) async fn single_node() -> Cluster {
     Cluster::of_size(1, Program::Current, "").for_kafka().begin().await
@@ -63,6 +64,30 @@ async fn a_copy_that_has_lost_its_first_records_is_neither_caught_up_nor_promote
     await_verdict(&copy, "mirror status", 4, "offsets 400 to 999").await;
     let promoted = copy.run(&format!("mirror promote {TOPIC} --force"));
     assert!(promoted.contains("offsets 400 to 999"), "{promoted}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_with_a_corrupt_bucket_is_promoted_only_by_force() {
+    const DAMAGE: &str = "missing or corrupt";
+    let bucket = tempfile::tempdir().unwrap();
+    let copy = cluster_with(&format!("url = 'file://{}'", bucket.path().display())).begin().await;
+    let main = single_node().await;
+    main.run(&format!("topic create {TOPIC} -p 1"));
+    produce(&main, TOPIC, 0..1_000);
+    let _mirror = start_mirror(&main, &copy);
+    await_verdict(&copy, "mirror status", 0, "caught up").await;
+    let tier = format!("topic alter {TOPIC} --set remote.storage.enable=true");
+    await_verdict(&copy, &tier, 0, "").await;
+    await_offload(&copy, TOPIC).await;
+    parts(bucket.path()).await.iter().for_each(|part| std::fs::remove_file(part).unwrap());
+
+    await_verdict(&copy, "cluster verify --offloaded", 4, "CORRUPT").await;
+    await_verdict(&copy, "mirror status", 4, DAMAGE).await;
+    let refusal = copy.fail(&format!("mirror promote {TOPIC} --from {}", main.kafka_addresses()));
+    assert!(refusal.contains(DAMAGE), "{refusal}");
+    copy.run(&format!("mirror promote {TOPIC} --force"));
+    let repair = format!("cluster bucket repair {TOPIC} --accept-loss");
+    await_verdict(&copy, &repair, 0, "are LOST").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

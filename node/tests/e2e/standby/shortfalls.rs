@@ -182,7 +182,7 @@ async fn a_standby_with_a_corrupt_bucket_is_not_ready_until_it_has_copied_the_to
 
     await_verdict(&pair.west, "cluster verify --offloaded", 4, "CORRUPT").await;
     await_problem(&pair, DAMAGE).await;
-    pair.assert_refused("switch --to west --wait 1s", DAMAGE);
+    pair.assert_refused("switch --to west --wait 1h", DAMAGE);
     let refusal = pair.west.fail(&format!("cluster bucket repair {TOPIC} --accept-loss"));
     assert!(refusal.contains(&format!("waymark topic delete {TOPIC}")), "{refusal}");
     pair.west.run(&format!("topic delete {TOPIC}"));
