@@ -2,8 +2,8 @@
 //! list a line that indicates a product bug.
 
 use super::log_line_causes::{
-    ALWAYS, BUCKET, CHECKPOINT, DISK, ENDS, FULL, JOURNAL, LOST, NODES, READS, RECORDS, SHORT,
-    SLOW, UNREACHABLE,
+    ALWAYS, BUCKET, CHECKPOINT, DISK, ENDS, FETCHES, FULL, JOURNAL, LOST, NODES, READS, RECORDS,
+    SHORT, SLOW, UNREACHABLE,
 };
 use crate::fault_kinds::FaultKind;
 
@@ -366,6 +366,7 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
         &[
             expected("metadata could not be read", ALWAYS, "nobody can be reached"),
             expected("stream broke", ALWAYS, "nodes die"),
+            expected("cannot be read at offset", FETCHES, "disks and buckets fail, and files rot"),
             expected("offsets not committed", ALWAYS, "nobody can be reached"),
             expected("no new producer id yet", ALWAYS, "nobody can be reached"),
             expected("the coordinator does not respond", ALWAYS, "nodes die"),

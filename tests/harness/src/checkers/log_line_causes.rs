@@ -30,6 +30,18 @@ pub(super) const CHECKPOINT: &[FaultKind] = &[FaultKind::CheckpointRots, FaultKi
 /// Records are unreadable, permanently or temporarily. Segments may refer to journal files.
 pub(super) const RECORDS: &[FaultKind] =
     &[FaultKind::RecordsRot, FaultKind::JournalRots, FaultKind::DiskLies, FaultKind::ReadsFail];
+/// A node fails a read: its records are unreadable, its disk fails or is taken away, or the bucket
+/// fails.
+pub(super) const FETCHES: &[FaultKind] = &[
+    FaultKind::Down,
+    FaultKind::DiskFails,
+    FaultKind::ReadsFail,
+    FaultKind::DiskLost,
+    FaultKind::DiskLies,
+    FaultKind::JournalRots,
+    FaultKind::RecordsRot,
+    FaultKind::Bucket,
+];
 pub(super) const NODES: &[FaultKind] = &[FaultKind::Nodes];
 pub(super) const BUCKET: &[FaultKind] = &[FaultKind::Bucket];
 pub(super) const SHORT: &[FaultKind] = &[FaultKind::Retention];
