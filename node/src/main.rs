@@ -10,5 +10,6 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    waymark_node_base::compute::set_collector(|| mimalloc::collect(false));
     commands::run()
 }

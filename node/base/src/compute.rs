@@ -1,6 +1,11 @@
 //! Runs long computations without blocking the runtime.
 
+use std::sync::OnceLock;
+
 use tokio::task::JoinHandle;
+
+/// The allocator belongs to the program, so the libraries must not depend on it.
+static COLLECTOR: OnceLock<fn()> = OnceLock::new();
 
 /// Where a node computes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,18 +32,26 @@ impl Compute {
     }
 }
 
-/// Runs `work` on tokio's blocking pool, and then releases the memory that its thread retains.
+/// Sets the function that releases the freed memory of the calling thread. Only the first call has
+/// an effect.
 ///
 /// A freed buffer stays with the thread that allocated it until that thread collects it, which
-/// mimalloc does only after thousands of allocations. These threads allocate rarely, and a stalled
-/// disk leaves dozens of them in the pool, each of which would keep several MB.
+/// mimalloc does only after thousands of allocations. The threads of the blocking pool allocate
+/// rarely, and a stalled disk leaves dozens of them, each of which would keep several MB.
+pub fn set_collector(collect: fn()) {
+    COLLECTOR.get_or_init(|| collect);
+}
+
+/// Runs `work` on tokio's blocking pool, and then the function of [`set_collector`].
 #[allow(clippy::disallowed_methods, reason = "the lint applies to the callers instead")]
 pub fn on_blocking_pool<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
     tokio::task::spawn_blocking(|| {
         let outcome = work();
-        mimalloc::collect(false);
+        if let Some(collect) = COLLECTOR.get() {
+            collect();
+        }
         outcome
     })
 }

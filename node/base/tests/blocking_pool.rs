@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, Barrier};
 
-use waymark_node_base::compute::on_blocking_pool;
+use waymark_node_base::compute::{on_blocking_pool, set_collector};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -21,6 +21,7 @@ fn resident_mib() -> usize {
 
 #[tokio::test]
 async fn buffers_that_another_thread_frees_do_not_pile_up_in_the_blocking_pool() {
+    set_collector(|| mimalloc::collect(false));
     let before = resident_mib();
     // The allocator keeps buffers of different sizes apart, so these vary from 4 to 127 KiB.
     for size in (0..200).map(|round| (4 + round * 37 % 124) << 10) {
