@@ -82,7 +82,7 @@ async fn poll(
         let enough = pass.frame.bytes >= limits.min_bytes
             || pass.failed
             || pass.lacks_memory
-            || pass.has_skipped
+            || pass.has_more
             || pass.idle.is_empty();
         let until = if pass.is_all_loading() { call.deadline } else { until };
         if enough || Instant::now() >= until {
@@ -107,7 +107,8 @@ struct Pass {
     frame: FetchFrameBuilder,
     failed: bool,
     lacks_memory: bool,
-    has_skipped: bool,
+    /// A partition has records beyond those in the frame, so the reader should ask again at once.
+    has_more: bool,
     /// Partitions that were read to their end or wait for the bucket, with their watermarks then.
     idle: Vec<(waymark_proto::ids::TopicPartition, Watermarks)>,
 }
@@ -121,7 +122,7 @@ async fn pass(
 ) -> Pass {
     let frame = FetchFrameBuilder::new(limits.max_bytes, limits.max_message_bytes);
     let mut pass =
-        Pass { frame, failed: false, lacks_memory: false, has_skipped: false, idle: Vec::new() };
+        Pass { frame, failed: false, lacks_memory: false, has_more: false, idle: Vec::new() };
     for (cursor, position) in (0i32..).zip(positions) {
         if !pass.frame.has_entry_room() {
             break;
@@ -142,6 +143,7 @@ async fn pass(
             Ok(Some(read)) => pass.add(cursor, position, read),
             // The frame is full: the remaining positions get only their watermarks.
             Ok(None) => {
+                pass.has_more = true;
                 if let Some(now) = position.as_ref().ok().and_then(|it| logs.marks(it.at)) {
                     pass.frame.push(marks(cursor, now));
                 }
@@ -175,13 +177,12 @@ impl Pass {
             Fit::Yes => {
                 match position {
                     Ok(position) if read.is_at_end() => self.idle.push((position.at, read.marks)),
-                    // All was hidden, and the reader must learn where to go on.
-                    _ => self.has_skipped |= read.bytes.is_empty(),
+                    _ => self.has_more = true,
                 }
                 self.frame.push(data(cursor, read));
             }
             Fit::Later => {
-                self.has_skipped = true;
+                self.has_more = true;
                 self.frame.push(marks(cursor, read.marks));
             }
             Fit::Never(needed) => self.fail(cursor, limit_too_small(needed)),

@@ -21,7 +21,7 @@ use super::error_codes::{
     code_of,
 };
 use super::fetch_response::{FetchResponse, FetchedPartition, PartitionName};
-use super::fetch_round::Round;
+use super::fetch_round::{ReadEnd, Round};
 use super::fetch_session::{Awaited, ConnectionSession, FetchSession, ReadPartition};
 use super::offsets::isolation;
 use super::response::Response;
@@ -53,6 +53,8 @@ struct FetchLimits {
 struct PlannedRead {
     number: usize,
     room: usize,
+    /// The end of what the request has already read of the partition.
+    after: Option<ReadEnd>,
 }
 
 /// The outcome of a planned read.
@@ -60,6 +62,23 @@ enum PartitionRead {
     UnknownTopic(Failure),
     NoRoom(TopicPartition),
     Done(TopicPartition, Result<Batches>),
+}
+
+impl PartitionRead {
+    /// Whether the limits kept records out. Whole batches rarely add up to a limit, so waiting for
+    /// a minimum near that limit would slow down a consumer that is behind.
+    fn leaves_records(&self) -> bool {
+        match self {
+            Self::NoRoom(_) => true,
+            Self::Done(_, Ok(read)) => !read.is_at_end(),
+            Self::UnknownTopic(_) | Self::Done(_, Err(_)) => false,
+        }
+    }
+
+    fn end(&self) -> Option<ReadEnd> {
+        let Self::Done(at, Ok(read)) = self else { return None };
+        Some(ReadEnd { at: *at, next_offset: read.next_offset })
+    }
 }
 
 impl KafkaService {
@@ -149,30 +168,33 @@ impl KafkaService {
                 return;
             }
             let mut reads = Vec::with_capacity(planned.len());
-            for PlannedRead { number, room } in &planned {
-                let max_bytes = round.admits(*room, limits.most).then_some(*room);
+            for PlannedRead { number, room, after } in &planned {
+                let max_bytes = round.admits(*room).then_some(*room);
                 let rack = session.rack.clone();
                 reads.push(self.read_partition(
                     session.partition(*number),
+                    *after,
                     rack,
                     max_bytes,
                     limits.isolation,
                 ));
             }
             let reads = join_all(reads).await;
-            for (plan, read) in planned.into_iter().zip(reads) {
+            for (PlannedRead { number, room, .. }, read) in planned.into_iter().zip(reads) {
                 let read = match read {
                     // A first batch may exceed its own room and use up that of later partitions.
-                    PartitionRead::Done(at, _) if !round.admits(plan.room, limits.most) => {
-                        PartitionRead::NoRoom(at)
-                    }
-                    PartitionRead::Done(at, Ok(read)) if !round.keeps(plan.number, &read) => {
+                    PartitionRead::Done(at, Ok(read))
+                        if !round.fits(number, &read, room, limits.most)
+                            || !round.keeps(number, &read) =>
+                    {
                         PartitionRead::NoRoom(at)
                     }
                     read => read,
                 };
-                let fetched = self.finish_read(session, plan.number, read, limits.version).await;
-                round.take(plan.number, fetched);
+                round.is_cut_short |= read.leaves_records() && !limits.is_throttled;
+                let end = read.end();
+                let fetched = self.finish_read(session, number, read, limits.version).await;
+                round.take(number, fetched, end);
             }
             round.lease.set(round.bytes);
         }
@@ -187,14 +209,14 @@ impl KafkaService {
     ) -> Vec<PlannedRead> {
         let (mut planned, mut reserved) = (Vec::new(), 0);
         while let Some(number) = session.next_due() {
-            round.forget(number);
+            let (after, held) = round.resume(number).unzip();
             let left = most.saturating_sub(round.bytes + reserved);
-            let own =
-                usize::try_from(session.partition(number).asked.partition_max_bytes).unwrap_or(0);
+            let own = usize::try_from(session.partition(number).asked.partition_max_bytes);
+            let own = own.unwrap_or(0).saturating_sub(held.unwrap_or(0));
             let room = round.lease.plan(round.bytes + reserved, own.min(left));
             round.is_cut_short |= room == 0 && own.min(left) > 0 && reserved == 0;
             reserved += room;
-            planned.push(PlannedRead { number, room });
+            planned.push(PlannedRead { number, room, after });
             // When room is short, the next partition waits to see how much these leave unused.
             if room < own || left - room < own || planned.len() == CONCURRENT_READS {
                 break;
@@ -207,16 +229,24 @@ impl KafkaService {
     async fn read_partition(
         &self,
         partition: &ReadPartition,
+        after: Option<ReadEnd>,
         rack: Option<Arc<str>>,
         max_bytes: Option<usize>,
         isolation: Isolation,
     ) -> PartitionRead {
-        let at = match self.located(&partition.name).await {
-            Ok(at) => at,
-            Err(failure) => return PartitionRead::UnknownTopic(failure),
+        let at = match after {
+            Some(end) => end.at,
+            None => match self.located(&partition.name).await {
+                Ok(at) => at,
+                Err(failure) => return PartitionRead::UnknownTopic(failure),
+            },
         };
         let Some(max_bytes) = max_bytes else { return PartitionRead::NoRoom(at) };
-        let wanted = read_at(at, &partition.asked, max_bytes, rack, isolation);
+        let mut wanted = read_at(at, &partition.asked, max_bytes, rack, isolation);
+        if let Some(end) = after {
+            // The first read has checked the client's epoch, which belongs to its own offset.
+            (wanted.offset, wanted.last_fetched_epoch) = (end.next_offset, None);
+        }
         PartitionRead::Done(at, self.logs().read(wanted).await)
     }
 
@@ -237,7 +267,7 @@ impl KafkaService {
             }
             PartitionRead::NoRoom(at) => {
                 // Report only watermarks, and the client fetches again.
-                session.read_next_time(number);
+                session.read_first_next_time(number);
                 self.logs().marks(at).map_or_else(
                     || FetchedPartition::refused(index, NONE),
                     |marks| FetchedPartition::at(index, marks, Pieces::default()),

@@ -5,13 +5,23 @@ use std::collections::BTreeMap;
 use tokio::time::timeout;
 use waymark_node_broker::logs::Batches;
 use waymark_node_budget::{Lease, RECORDS_WAIT};
+use waymark_proto::ids::TopicPartition;
 
 use super::fetch_response::FetchedPartition;
+
+/// Where the records that a waiting request has of a partition end.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ReadEnd {
+    pub(super) at: TopicPartition,
+    pub(super) next_offset: i64,
+}
 
 /// The results that one request has gathered so far.
 pub(super) struct Round {
     /// Results, keyed by the partition's number in the session.
     pub(super) read: BTreeMap<usize, FetchedPartition>,
+    /// The ends of those results to which later records can be appended.
+    ends: BTreeMap<usize, ReadEnd>,
     pub(super) bytes: usize,
     /// An error, a redirect or a log divergence must be reported at once.
     pub(super) is_urgent: bool,
@@ -19,8 +29,11 @@ pub(super) struct Round {
     pub(super) lease: Lease,
     /// The first partition whose records found no memory, and their size.
     unserved: Option<(usize, usize)>,
-    /// Memory is scarce, so the response does not wait for more records.
+    /// The response does not wait for more records, because memory is scarce or because a
+    /// partition already has more than the response can take.
     pub(super) is_cut_short: bool,
+    /// A batch did not fit. Reading further partitions would mostly find batches to discard.
+    is_full: bool,
     /// The client is above its quota, so it gets only watermarks.
     is_throttled: bool,
 }
@@ -29,21 +42,33 @@ impl Round {
     pub(super) fn new(lease: Lease, is_throttled: bool) -> Self {
         Self {
             read: BTreeMap::new(),
+            ends: BTreeMap::new(),
             is_throttled,
             bytes: 0,
             is_urgent: false,
             lease,
             unserved: None,
             is_cut_short: false,
+            is_full: false,
         }
     }
 
-    /// Whether a read of this size fits into a response of `most` bytes. The first one always does,
-    /// unless memory or the quota has run out.
-    pub(super) fn admits(&self, room: usize, most: usize) -> bool {
+    /// Whether to read a partition that has this much room. The first one with records is read
+    /// whatever its room, unless memory or the quota has run out.
+    pub(super) fn admits(&self, room: usize) -> bool {
         !self.is_throttled
             && self.unserved.is_none()
-            && (self.bytes == 0 || (room > 0 && self.bytes + room <= most))
+            && (self.bytes == 0 || (room > 0 && !self.is_full))
+    }
+
+    /// Whether a read fits into a response of `most` bytes. The first batch of a response always
+    /// does, and only the first batch of a partition may exceed the partition's room.
+    pub(super) fn fits(&mut self, number: usize, read: &Batches, room: usize, most: usize) -> bool {
+        let (size, left) = (read.bytes.len(), most.saturating_sub(self.bytes));
+        let limit = if self.ends.contains_key(&number) { room.min(left) } else { left };
+        let fits = self.bytes == 0 || size <= limit;
+        self.is_full |= !fits;
+        fits
     }
 
     /// Whether there is memory for a read, whose first batch may have exceeded its limit.
@@ -63,14 +88,33 @@ impl Round {
         timeout(RECORDS_WAIT, self.lease.resize(bytes)).await.ok().map(|()| number)
     }
 
-    /// Discards a partition's result before it is read again.
-    pub(super) fn forget(&mut self, number: usize) {
-        self.bytes -= self.read.remove(&number).map_or(0, |read| read.records.len());
+    /// Prepares another read of a partition. Returns the end and the size of the records that it
+    /// continues, or else discards the partition's result.
+    pub(super) fn resume(&mut self, number: usize) -> Option<(ReadEnd, usize)> {
+        if let Some((end, read)) = self.ends.get(&number).zip(self.read.get(&number)) {
+            return Some((*end, read.records.len()));
+        }
+        self.forget(number);
+        None
     }
 
-    pub(super) fn take(&mut self, number: usize, read: FetchedPartition) {
+    fn forget(&mut self, number: usize) -> Option<FetchedPartition> {
+        self.ends.remove(&number);
+        self.read.remove(&number).inspect(|read| self.bytes -= read.records.len())
+    }
+
+    /// Adds a partition's result after the records that it continues. A refusal replaces them.
+    pub(super) fn take(&mut self, number: usize, mut read: FetchedPartition, end: Option<ReadEnd>) {
+        let is_refusal = read.records.is_empty() && read.must_be_sent();
+        self.is_urgent |= is_refusal;
+        if let Some(mut earlier) = self.forget(number).filter(|_| !is_refusal) {
+            read.records.into_vec().into_iter().for_each(|piece| earlier.records.push(piece));
+            read.records = earlier.records;
+        }
         self.bytes += read.records.len();
-        self.is_urgent |= read.records.is_empty() && read.must_be_sent();
+        // A transaction that goes on in the next read would be listed as aborted a second time.
+        let is_resumable = !read.records.is_empty() && read.aborted.is_empty();
+        self.ends.extend(end.filter(|_| is_resumable).map(|end| (number, end)));
         self.read.insert(number, read);
     }
 }

@@ -139,6 +139,8 @@ pub(super) struct FetchSession {
     due: VecDeque<usize>,
     /// Partitions to read in the next request: the client may not have accepted their records.
     due_again: Vec<usize>,
+    /// Partitions that found no room in the last response.
+    passed_over: Vec<usize>,
     changes: FuturesUnordered<BoxFuture<'static, (usize, Awaited)>>,
     _permit: Option<OwnedSemaphorePermit>,
     /// The memory that the partitions take, and the permits for it.
@@ -157,9 +159,12 @@ impl FetchSession {
         }
     }
 
-    /// Applies a request's changes. Partitions that returned records last time are queued after the
+    /// Applies a request's changes. Partitions that found no room last time are queued before the
     /// others, so that a busy partition starves none.
     pub(super) fn begin(&mut self, asked: Vec<FetchTopic>, forgotten: &[ForgottenTopic]) {
+        for number in std::mem::take(&mut self.passed_over) {
+            self.mark_due(number);
+        }
         self.take_changes();
         for number in std::mem::take(&mut self.due_again) {
             self.mark_due(number);
@@ -259,6 +264,11 @@ impl FetchSession {
     /// Schedules a partition for the next request, whether or not it changes.
     pub(super) fn read_next_time(&mut self, number: usize) {
         self.due_again.push(number);
+    }
+
+    /// Schedules a partition for the start of the next request.
+    pub(super) fn read_first_next_time(&mut self, number: usize) {
+        self.passed_over.push(number);
     }
 
     /// Schedules a partition for when `change` resolves, in this request or a later one.

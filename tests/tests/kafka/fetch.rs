@@ -136,7 +136,8 @@ fn a_fetch_waits_until_it_has_its_least_bytes() {
         }
         let answer = timeout(Duration::from_secs(1), waiting).await.expect("the third is enough");
         let records = answer.unwrap().responses[0].partitions[0].records.clone();
-        assert_eq!(decode(records.unwrap()).unwrap().len(), 3);
+        let records = decode(records.unwrap()).unwrap();
+        assert_eq!(records.iter().map(|record| record.offset).collect::<Vec<_>>(), [0, 1, 2]);
     });
 }
 

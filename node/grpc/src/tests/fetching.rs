@@ -92,6 +92,17 @@ async fn a_long_poll_waits_for_the_bytes_that_it_asks_for() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_reader_that_is_behind_does_not_wait_for_idle_partitions() {
+    let node = TestNetwork::default().serve(1, &[0, 1]);
+    (0..3).for_each(|_| node.fake.put(1, &sized(600)));
+    let positions = vec![position(0, 0), position(1, 0)];
+    let request = v1::FetchRequest { min_bytes: 1_000, max_bytes: 1_000, ..polling(positions) };
+    let begun = Instant::now();
+    let data = fetch(&node, request).await;
+    assert_eq!((begun.elapsed(), data[1].batches.len()), (Duration::ZERO, 600));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failure_is_its_positions_alone() {
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put(0, &sized(10));

@@ -1,5 +1,6 @@
 //! Tests Kafka's protocol from the client's side, frame by frame, over in-memory streams.
 
+mod fetch_limits;
 mod memory;
 mod tiers;
 
@@ -736,13 +737,13 @@ async fn the_partitions_of_a_fetch_are_read_concurrently() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn concurrent_reads_exceed_the_limit_of_a_response_by_at_most_one_batch() {
+async fn concurrent_reads_together_keep_to_the_limit_of_a_response() {
     let mut client = Client::of_node_leading(&[0, 1, 2]);
     (0..3).for_each(|partition| client.fake.put(partition, &Bytes::from_static(&BATCH)));
     let answer = client.call(fetch_of_all_partitions(10).with_max_bytes(100), 11).await;
     let partitions = answer.responses[0].partitions.iter();
     let sizes = partitions.map(|read| read.records.as_ref().map_or(0, Bytes::len));
-    assert_eq!(sizes.collect::<Vec<_>>(), [BATCH.len(), BATCH.len(), 0]);
+    assert_eq!(sizes.collect::<Vec<_>>(), [BATCH.len(), 0, 0]);
 }
 
 #[tokio::test(start_paused = true)]
