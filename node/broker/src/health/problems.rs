@@ -68,6 +68,10 @@ pub(crate) async fn problems(balancer: &Balancer) -> Result<Vec<Problem>> {
     }));
     problems.extend(broken_links(core, &reports));
     let reported = reports.into_values().flat_map(|report| report.problems);
+    // Several replicas may report the same problem of a partition.
+    let mut seen = BTreeSet::new();
+    let reported =
+        reported.filter(|note| seen.insert((note.subject.clone(), note.message.clone())));
     problems.extend(reported.map(|Note { subject, message }| Problem { subject, message }));
     problems.extend(shared_addresses::problems(&running));
     let has_tiers =
