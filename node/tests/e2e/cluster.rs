@@ -115,9 +115,12 @@ impl Cluster {
 
     /// As [`Self::start_wired_for_kafka`], with a rack for each node.
     pub(crate) async fn start_in_racks(settings: &'static str) -> Self {
-        let mut cluster = Self::prepare(Program::Current, settings).for_kafka().wired().await;
-        cluster.has_racks = true;
-        cluster.begin().await
+        Self::prepare(Program::Current, settings).for_kafka().in_racks().wired().await.begin().await
+    }
+
+    pub(crate) fn in_racks(mut self) -> Self {
+        self.has_racks = true;
+        self
     }
 
     async fn wired(mut self) -> Self {

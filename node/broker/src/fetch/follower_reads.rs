@@ -87,7 +87,11 @@ impl LogReader {
         if at.offset >= marks.end_for(at.view.isolation) {
             return Some(Ok(nothing_at(at, marks)));
         }
-        self.fetch_stored(&shard, at, marks).await.ok()?.map(Ok)
+        let read = self.fetch_stored(&shard, at, marks).await.ok()??;
+        // The cause may be this node's own credentials or network, which the leader does not share.
+        let is_stuck =
+            read.is_loading() && core.consensus.bundles()?.download_failure_of(at.at).is_some();
+        (!is_stuck).then_some(Ok(read))
     }
 }
 

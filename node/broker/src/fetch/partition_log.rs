@@ -131,7 +131,8 @@ impl PartitionLog<'_> {
                 return Ok(read);
             };
             if timeout_at(deadline, reader.wait_for(*download)).await.is_err() {
-                return store.download_failure().map_or(Ok(read), |failure| Err(failure.into()));
+                let failure = store.download_failure_of(self.at);
+                return failure.map_or(Ok(read), |failure| Err(failure.into()));
             }
         }
     }

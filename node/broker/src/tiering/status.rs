@@ -43,6 +43,8 @@ pub(crate) struct BucketStatus {
     /// The partitions that get a second sweep after an erasure.
     pub(super) erased: BTreeSet<TopicPartition>,
     is_disk_filling: bool,
+    /// Whether the log has reported failing downloads, and not yet their end.
+    are_downloads_failing: bool,
 }
 
 impl BucketStatus {
@@ -114,6 +116,23 @@ impl Tiering {
         format!("partition {} of topic {topic}", at.partition)
     }
 
+    /// Returns why reads wait for the bucket, and logs when that begins and ends.
+    fn report_downloads(&self, store: &BundleStore) -> Option<String> {
+        let failure = store.download_failure().map(|(at, why)| {
+            format!("reads of {} are waiting for the bucket: {why}", self.partition_text(at))
+        });
+        let was_failing =
+            std::mem::replace(&mut self.status.lock().are_downloads_failing, failure.is_some());
+        match &failure {
+            Some(error) if !was_failing => {
+                tracing::warn!(error, "cannot download offloaded records, trying again");
+            }
+            None if was_failing => tracing::info!("no read is waiting for a failed download now"),
+            _ => {}
+        }
+        failure
+    }
+
     fn bucket_note(&self, message: String) -> Note {
         Note { subject: format!("bucket of node {}", self.core.node), message }
     }
@@ -153,8 +172,7 @@ pub(super) fn publish(tiering: &Tiering, store: &BundleStore) {
     };
     let failed_upload = failed_upload
         .map(|(at, why)| format!("the upload of {} has failed: {why}", tiering.partition_text(at)));
-    let download =
-        store.download_failure().map(|why| format!("reads are waiting for the bucket: {why}"));
+    let download = tiering.report_downloads(store);
     // An outage fails everything, and one cause is enough.
     report.error = report.error.or(failed_upload).or(download).or(held_back).or(sweep_failure);
     let with_backlog = |error: String| match report.backlog_bytes {

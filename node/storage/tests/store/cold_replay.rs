@@ -1,4 +1,5 @@
-//! A reader of many offloaded partitions downloads each chunk about once.
+//! A reader of many offloaded partitions downloads each chunk about once, and a download that
+//! fails is reported for as long as its reader waits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +11,8 @@ use waymark_node_state::tiering::{Bundle, UploadId};
 use waymark_node_storage::bucket::names::PartitionFolder;
 use waymark_node_storage::bundles::{BundleStore, ColdRead};
 use waymark_proto::ids::{ClusterId, PartitionId, TopicPartition};
-use waymark_sim_disk::MemoryBucket;
 use waymark_sim_disk::store_model::{Log, simulated};
+use waymark_sim_disk::{BucketCondition, MemoryBucket};
 
 /// Uploads 16 chunks of four batches.
 async fn upload(store: &BundleStore, number: u8) -> (PartitionFolder, Bundle) {
@@ -70,4 +71,29 @@ fn a_replay_of_many_partitions_reads_ahead_and_downloads_no_chunk_twice() {
             assert!(partitions > 48 || waits <= 8 * u64::from(partitions), "{case}");
         }
     }
+}
+
+#[test]
+fn a_failed_download_is_reported_until_it_succeeds_or_its_reader_leaves() {
+    simulated(async {
+        let bucket = Arc::<MemoryBucket>::default();
+        let store = BundleStore::new(bucket.clone(), BucketSection::default(), Compute::Inline);
+        let (stuck, left, other) =
+            (upload(&store, 0).await, upload(&store, 1).await, upload(&store, 2).await);
+        let read = async |(folder, bundle): (PartitionFolder, Bundle)| {
+            store.reader(folder).read(|_| Some(bundle), 0, bundle.next_offset, 1).unwrap();
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            store.download_failure_of(folder.at).is_none()
+        };
+        let reported = || store.download_failure().map(|(at, _)| at);
+        bucket.set_condition(BucketCondition::Failing);
+        assert!(!read(stuck).await && !read(left).await);
+        bucket.set_condition(BucketCondition::Sound);
+        assert!(read(other).await);
+        assert_eq!(reported(), Some(stuck.0.at), "another partition's success says nothing");
+        assert!(read(stuck).await);
+        assert_eq!(reported(), Some(left.0.at));
+        tokio::time::sleep(Duration::from_secs(15)).await;
+        assert_eq!(reported(), None);
+    });
 }

@@ -158,3 +158,25 @@ async fn a_development_cluster_offloads_by_itself_and_keeps_its_bucket() {
     second.signal(Signal::TERM);
     second.wait().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_cannot_use_the_bucket_leaves_its_readers_to_the_leader() {
+    let bucket = tempfile::tempdir().unwrap();
+    let cluster = cluster_with(&format!("url = '{}'", url_of(bucket.path())));
+    let mut cluster = cluster.in_racks().begin().await;
+    create_tiered_topic(&cluster).await;
+    produce(&cluster, 0..100);
+    await_offload(&cluster, TOPIC).await;
+    cluster.run("cluster health --wait 1m");
+    let follower = leader(&cluster.client().await, TOPIC).await % 3 + 1;
+    cluster.set(follower, "WAYMARK_BUCKET_URL", url_of(&bucket.path().join("unmounted")));
+    cluster.kill(follower);
+    cluster.boot(follower);
+    let consume = format!("consume {TOPIC} --from beginning -e -X client.rack=rack-{follower}");
+    eventually("the follower has been asked, and has logged its failure", async || {
+        assert!(cluster.run(&consume) == values(0..100), "records are missing");
+        let log = cluster.log(follower);
+        if log.contains("cannot download offloaded records") { Ok(()) } else { Err(log) }
+    })
+    .await;
+}

@@ -325,6 +325,7 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
     (
         "waymark_node_broker::tiering",
         &[
+            expected("cannot download offloaded records", BUCKET, "gets fail, or take too long"),
             expected("cannot use the bucket", BUCKET, "it fails, or has another claim"),
             expected("are missing or corrupt in the bucket", BUCKET, "its objects are damaged"),
             expected("cannot upload segments", BUCKET, "puts fail, or read back differently"),

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_state::tiering::Bundle;
+use waymark_proto::ids::TopicPartition;
 
 use super::cache::{Cached, ChunkKey, Need, READER_RETURNS_WITHIN};
 use super::list::Chunk;
@@ -22,7 +23,7 @@ const MOST_DEMANDS: usize = 1024;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How often a download without room looks for chunks that their readers have left.
 const ROOM_CHECK: Duration = Duration::from_millis(250);
-/// For how long a failed download is reported.
+/// For how long a failed download is reported, if no reader tries it again.
 const REPORTED_FOR: Duration = Duration::from_secs(15);
 
 /// Names a download for which a reader waits.
@@ -48,6 +49,13 @@ impl Memory {
         self.running.remove(&id).inspect(|ended| ended.cancel());
     }
 
+    /// Forgets the failures whose readers have gone.
+    fn expire_failures(&mut self) {
+        let demands = &self.demands;
+        self.failures
+            .retain(|key, (at, _)| at.elapsed() < REPORTED_FOR || demands.contains_key(key));
+    }
+
     /// Returns whether a reader waits for a demanded download, or has just asked for it.
     fn is_wanted(&self, key: ChunkKey) -> bool {
         self.demands.get(&key).is_some_and(|demand| {
@@ -67,11 +75,21 @@ impl BundleStore {
         }
     }
 
-    /// Returns why downloads for readers fail, if they do.
+    /// Returns a partition whose readers wait for a download that fails, and the cause. Call this
+    /// regularly, because it also forgets old failures.
     #[must_use]
-    pub fn download_failure(&self) -> Option<BucketError> {
-        let (since, error) = self.0.memory.lock().failure.clone()?;
-        (since.elapsed() < REPORTED_FOR).then_some(error)
+    pub fn download_failure(&self) -> Option<(TopicPartition, BucketError)> {
+        let memory = &mut *self.0.memory.lock();
+        memory.expire_failures();
+        memory.failures.first_key_value().map(|(key, (_, error))| (key.at, error.clone()))
+    }
+
+    /// Returns why a download for the readers of this partition fails, if one does.
+    #[must_use]
+    pub fn download_failure_of(&self, at: TopicPartition) -> Option<BucketError> {
+        let memory = self.0.memory.lock();
+        let mut from_first = memory.failures.range(ChunkKey { at, generation: 0, offset: 0 }..);
+        from_first.next().filter(|(key, _)| key.at == at).map(|(_, (_, error))| error.clone())
     }
 
     /// Looks an offset up in the cache, and starts its download if it is not there.
@@ -118,14 +136,15 @@ impl BundleStore {
         {
             let memory = &mut *self.0.memory.lock();
             match &outcome {
-                Ok(()) => memory.failure = None,
+                Ok(()) => drop(memory.failures.remove(&key)),
                 Err(damage) if damage.is_damage() => {
+                    memory.failures.remove(&key);
                     let damage = Some(damage.clone());
                     memory.demands.entry(key).and_modify(|demand| demand.damage = damage);
                     memory.end(id);
                 }
                 // Readers go on waiting through an outage.
-                Err(error) => memory.failure = Some((Instant::now(), error.clone())),
+                Err(error) => drop(memory.failures.insert(key, (Instant::now(), error.clone()))),
             }
         }
         if outcome.is_err() {

@@ -81,8 +81,8 @@ pub(super) struct Memory {
     /// waits for it holds a reference.
     pub(super) running: BTreeMap<u64, Arc<tokio_util::sync::CancellationToken>>,
     pub(super) last_id: u64,
-    /// Why the last download has failed, unless one has succeeded since.
-    pub(super) failure: Option<(tokio::time::Instant, BucketError)>,
+    /// When and why a reader's download last failed, until that download succeeds.
+    pub(super) failures: BTreeMap<ChunkKey, (tokio::time::Instant, BucketError)>,
 }
 
 #[derive(Debug)]
@@ -126,7 +126,7 @@ impl BundleStore {
             demands: BTreeMap::new(),
             running: BTreeMap::new(),
             last_id: 0,
-            failure: None,
+            failures: BTreeMap::new(),
         };
         Self(Arc::new(BundleContext {
             bucket: Arc::new(TimedBucket { bucket, limit, stats: Arc::clone(&stats) }),
