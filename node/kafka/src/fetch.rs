@@ -117,7 +117,9 @@ impl KafkaService {
         session.count_for_team(|first| {
             self.guard.fetch_session_lease(from_uuid(first.topic_id), &first.topic)
         });
-        let Round { read, lease, bytes, .. } = self.gather(&mut session, account, limits).await;
+        let mut round = self.gather(&mut session, account, limits).await;
+        self.discard_deleted(&mut session, &mut round, limits).await;
+        let Round { read, lease, bytes, .. } = round;
         let throttle_ms = self.charge_bytes(Rate::Consume, bytes);
         let mut answer =
             FetchResponse { session_id: session.number, throttle_ms, ..FetchResponse::default() };
@@ -156,6 +158,23 @@ impl KafkaService {
                     return round;
                 }
                 check_at = Instant::now() + POLL_CHECK;
+            }
+        }
+    }
+
+    /// Replaces the records that were deleted while the request waited by the error of a new read.
+    async fn discard_deleted(
+        &self,
+        session: &mut FetchSession,
+        round: &mut Round,
+        limits: FetchLimits,
+    ) {
+        for (number, at) in round.with_records() {
+            let offset = session.partition(number).asked.fetch_offset;
+            if self.logs().marks(at).is_some_and(|marks| marks.log_start > offset) {
+                round.forget(number);
+                session.mark_due(number);
+                self.read_due(session, round, limits).await;
             }
         }
     }

@@ -20,7 +20,7 @@ pub(super) struct ReadEnd {
 pub(super) struct Round {
     /// Results, keyed by the partition's number in the session.
     pub(super) read: BTreeMap<usize, FetchedPartition>,
-    /// The ends of those results to which later records can be appended.
+    /// The ends of those results that have records.
     ends: BTreeMap<usize, ReadEnd>,
     pub(super) bytes: usize,
     /// An error, a redirect or a log divergence must be reported at once.
@@ -91,14 +91,22 @@ impl Round {
     /// Prepares another read of a partition. Returns the end and the size of the records that it
     /// continues, or else discards the partition's result.
     pub(super) fn resume(&mut self, number: usize) -> Option<(ReadEnd, usize)> {
-        if let Some((end, read)) = self.ends.get(&number).zip(self.read.get(&number)) {
+        // A transaction that goes on in the next read would be listed as aborted a second time.
+        let read = self.read.get(&number).filter(|read| read.aborted.is_empty());
+        if let Some((end, read)) = self.ends.get(&number).zip(read) {
             return Some((*end, read.records.len()));
         }
         self.forget(number);
         None
     }
 
-    fn forget(&mut self, number: usize) -> Option<FetchedPartition> {
+    /// Returns the partitions of which the request has records.
+    pub(super) fn with_records(&self) -> Vec<(usize, TopicPartition)> {
+        self.ends.iter().map(|(number, end)| (*number, end.at)).collect()
+    }
+
+    /// Discards a partition's result.
+    pub(super) fn forget(&mut self, number: usize) -> Option<FetchedPartition> {
         self.ends.remove(&number);
         self.read.remove(&number).inspect(|read| self.bytes -= read.records.len())
     }
@@ -112,9 +120,7 @@ impl Round {
             read.records = earlier.records;
         }
         self.bytes += read.records.len();
-        // A transaction that goes on in the next read would be listed as aborted a second time.
-        let is_resumable = !read.records.is_empty() && read.aborted.is_empty();
-        self.ends.extend(end.filter(|_| is_resumable).map(|end| (number, end)));
+        self.ends.extend(end.filter(|_| !read.records.is_empty()).map(|end| (number, end)));
         self.read.insert(number, read);
     }
 }

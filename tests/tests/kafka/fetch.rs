@@ -3,11 +3,14 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
+use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest};
 use tokio::time::timeout;
 use waymark_proto::batch::decode;
 
-use crate::requester::{Requester, WITHOUT_SEQUENCE, batch, fetch, from_offset};
+use crate::requester::{Requester, WITHOUT_SEQUENCE, batch, fetch, from_offset, topic_name};
 use crate::shared_cluster::on_one_node_and_on_three;
 
 const FETCH: i16 = 12;
@@ -138,6 +141,25 @@ fn a_fetch_waits_until_it_has_its_least_bytes() {
         let records = answer.unwrap().responses[0].partitions[0].records.clone();
         let records = decode(records.unwrap()).unwrap();
         assert_eq!(records.iter().map(|record| record.offset).collect::<Vec<_>>(), [0, 1, 2]);
+    });
+}
+
+#[test]
+fn a_waiting_fetch_does_not_return_records_that_were_deleted_meanwhile() {
+    on_one_node_and_on_three(async |mut client| {
+        six_records(&mut client, "deleted").await;
+        let (leader, _) = client.leader("deleted", 0).await;
+        let mut reader = client.connect(leader).await;
+        let request = fetch("deleted", vec![from_offset(0, 0)]);
+        let request = request.with_max_wait_ms(2_000).with_min_bytes(1 << 19);
+        let mut waiting = pin!(reader.call(&request, FETCH));
+        assert!(timeout(Duration::from_millis(100), &mut waiting).await.is_err());
+        let topic = DeleteRecordsTopic::default()
+            .with_name(topic_name("deleted"))
+            .with_partitions(vec![DeleteRecordsPartition::default().with_offset(2)]);
+        client.ask(leader, DeleteRecordsRequest::default().with_topics(vec![topic]), 2).await;
+        let data = &waiting.await.unwrap().responses[0].partitions[0];
+        assert_eq!((data.error_code, data.log_start_offset), (1, 2));
     });
 }
 

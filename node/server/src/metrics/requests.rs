@@ -24,10 +24,15 @@ static FETCH_REQUESTS: Family =
     counter("fetch_requests", "Partition reads, including those that returned no records.");
 static FETCH_RECORDS: Family = counter(
     "fetch_records",
-    "Records returned to consumers, including the workers of share groups.",
+    "Records read for consumers, including the workers of share groups. Those of a batch that \
+     finds no room in a full response count twice.",
 );
-static FETCH_BYTES: Family =
-    counter("fetch", "Bytes returned to consumers, compressed as they are stored.").bytes();
+static FETCH_BYTES: Family = counter(
+    "fetch",
+    "Bytes read for consumers, compressed as they are stored. A batch that finds no room in a full \
+     response is read again, and counts twice.",
+)
+.bytes();
 static FETCH_FAILURES: Family =
     counter("fetch_failures", "Reads refused or failed, by failure code.");
 static FETCH_DURATION: Family =
