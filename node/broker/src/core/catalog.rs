@@ -144,6 +144,10 @@ impl BrokerCore {
     #[boxed]
     pub(crate) async fn catalog_barrier(&self, deadline: Instant) -> Result<()> {
         let late = || failure(FailureCode::NoQuorum, "the catalog was not reached in time");
+        // No peer responds to a removed node, and its clients should turn to another one at once.
+        if self.consensus.removal().is_some() {
+            self.catalog(|_| ())?;
+        }
         let ticket = self.barrier.asked.fetch_add(1, Ordering::Release) + 1;
         let answered = timeout_at(deadline, self.barrier.answered.lock()).await;
         let mut answered = answered.map_err(|_| late())?;
