@@ -232,7 +232,9 @@ async fn transfer_from(admin: &Admin, node: i32, context: &mut Context<'_>) -> R
         return Ok(Exit::Done);
     }
     let left = by_reason(&done.left);
-    let message = format!("node {node} still leads {left}; see `waymark cluster health`");
+    let advice = "see `waymark cluster health`";
+    let left = left.strip_suffix(advice).map_or(&*left, |rest| rest.trim_end_matches([':', ' ']));
+    let message = format!("node {node} still leads {left}; {advice}");
     Err(Failure::new(Exit::Refused, message))
 }
 

@@ -9,15 +9,16 @@ use waymark_macros::boxed_body;
 
 use super::model::{LeaderTransfer, LeadersMoved, PartitionDescription};
 use super::{Admin, PartialFailure};
-use crate::error::Result;
+use crate::error::{ErrorCode, Result};
 use crate::record::TopicPartition;
 
 /// The polling interval while a leader change propagates.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Admin {
-    /// Transfers each of a node's leaderships to the in-sync node that leads the fewest partitions.
-    /// The new leaders keep them, so the node can be stopped without pausing any client.
+    /// Transfers each of a node's leaderships to the eligible in-sync node that leads the fewest
+    /// partitions. The new leaders keep them, so the node can be stopped without pausing any
+    /// client.
     ///
     /// # Errors
     /// When no node answers in time.
@@ -52,21 +53,32 @@ impl Admin {
                 led.about.leader == Some(node) && !done.left.contains_key(&led.at)
             };
             let Some(next) = all.iter().find(is_left) else { return Ok(()) };
-            let Some(to) = least_busy(&all, next, node) else {
-                done.left.insert(next.at.clone(), "no other replica is in sync".to_owned());
-                continue;
-            };
-            let transfer = LeaderTransfer { at: next.at.clone(), to_node: Some(to) };
-            let reason = match self.transfer_leaders([transfer.clone()]).await?.remove(0) {
-                Ok(()) if self.has_left(&next.at, node).await? => {
-                    done.moved.push(transfer);
-                    continue;
-                }
-                Ok(()) => format!("node {to} did not take over in time"),
-                Err(error) => error.to_string(),
-            };
-            done.left.insert(next.at.clone(), reason);
+            match self.transfer_to_any(&next.at, node, least_busy_first(&all, next, node)).await? {
+                Ok(transfer) => done.moved.push(transfer),
+                Err(reason) => drop(done.left.insert(next.at.clone(), reason)),
+            }
         }
+    }
+
+    /// Transfers a leadership to the first candidate that may lead, or returns why it has stayed.
+    async fn transfer_to_any(
+        &self,
+        at: &TopicPartition,
+        from: i32,
+        candidates: Vec<i32>,
+    ) -> Result<std::result::Result<LeaderTransfer, String>> {
+        let mut reason = "no other replica is in sync".to_owned();
+        for to in candidates {
+            let transfer = LeaderTransfer { at: at.clone(), to_node: Some(to) };
+            match self.transfer_leaders([transfer.clone()]).await?.remove(0) {
+                Ok(()) if self.has_left(at, from).await? => return Ok(Ok(transfer)),
+                Ok(()) => return Ok(Err(format!("node {to} did not take over in time"))),
+                // Only the leader knows whether a node is drained, slow or misconfigured.
+                Err(error) if error.is(ErrorCode::InvalidArgument) => reason = error.to_string(),
+                Err(error) => return Ok(Err(error.to_string())),
+            }
+        }
+        Ok(Err(reason))
     }
 
     async fn all_partitions(&self) -> Result<Vec<Partition>> {
@@ -105,14 +117,16 @@ struct Partition {
     about: PartitionDescription,
 }
 
-fn least_busy(all: &[Partition], partition: &Partition, leaving: i32) -> Option<i32> {
+fn least_busy_first(all: &[Partition], partition: &Partition, leaving: i32) -> Vec<i32> {
     let mut leads: BTreeMap<i32, usize> = BTreeMap::new();
     for leader in all.iter().filter_map(|other| other.about.leader) {
         *leads.entry(leader).or_default() += 1;
     }
     let in_sync = partition.about.in_sync.iter().copied();
     let others = in_sync.filter(|node| *node != leaving && !partition.about.offline.contains(node));
-    others.min_by_key(|node| (leads.get(node).copied().unwrap_or(0), *node))
+    let mut others: Vec<i32> = others.collect();
+    others.sort_by_key(|node| (leads.get(node).copied().unwrap_or(0), *node));
+    others
 }
 
 #[cfg(test)]
@@ -131,7 +145,7 @@ mod tests {
     #[test]
     fn a_leadership_goes_to_the_node_in_sync_that_leads_fewest() {
         let all = [led_by(1, &[1, 2, 3]), led_by(2, &[1, 2, 3]), led_by(1, &[1])];
-        assert_eq!(least_busy(&all, &all[0], 1), Some(3));
-        assert_eq!(least_busy(&all, &all[2], 1), None);
+        assert_eq!(least_busy_first(&all, &all[0], 1), [3, 2]);
+        assert_eq!(least_busy_first(&all, &all[2], 1), [0; 0]);
     }
 }

@@ -1,4 +1,5 @@
-//! Drained nodes receive no partitions, and a cancellation also stops the balancer's plans.
+//! Drained nodes receive no partitions or leaderships, and a cancellation also stops the
+//! balancer's plans.
 
 use serde_json::json;
 use waymark_client::Client;
@@ -38,6 +39,20 @@ async fn a_drained_node_receives_no_partition_unless_the_replication_factor_need
     cluster.run("cluster undrain 3");
     cluster.assert_settled();
     assert!(holders(&client, "single").await.contains(&3));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_from_a_node_passes_over_a_drained_one() {
+    let (cluster, client) = Cluster::start(QUICK).await.with_topic(6).await;
+    cluster.run("cluster health --wait 1m");
+    cluster.run("cluster drain 3");
+    cluster.run("cluster transfer --from 1");
+    eventually("node 2 leads all partitions", async || {
+        let partitions = client.admin().describe_topic("orders").await.unwrap().partitions;
+        let leaders = Vec::from_iter(partitions.into_iter().map(|partition| partition.leader));
+        if leaders == [Some(2); 6] { Ok(()) } else { Err(leaders) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
