@@ -183,6 +183,8 @@ pub struct Batches {
     /// For a raw reader of committed records: the producer id of each aborted transaction in
     /// `bytes`, with the offset of its first batch there.
     pub aborted: Vec<(i64, i64)>,
+    /// Whether `bytes` lacks the marker of one of the transactions in `aborted`.
+    pub ends_in_aborted: bool,
     /// For any other reader: the offsets of the markers and aborted batches that were left out.
     pub hidden: Vec<std::ops::Range<i64>>,
     /// Whether the reader has to wait at `next_offset` until a transaction or a download ends.

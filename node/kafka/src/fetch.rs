@@ -77,7 +77,11 @@ impl PartitionRead {
 
     fn end(&self) -> Option<ReadEnd> {
         let Self::Done(at, Ok(read)) = self else { return None };
-        Some(ReadEnd { at: *at, next_offset: read.next_offset })
+        Some(ReadEnd {
+            at: *at,
+            next_offset: read.next_offset,
+            is_in_aborted: read.ends_in_aborted,
+        })
     }
 }
 

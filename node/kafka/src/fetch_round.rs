@@ -14,6 +14,8 @@ use super::fetch_response::FetchedPartition;
 pub(super) struct ReadEnd {
     pub(super) at: TopicPartition,
     pub(super) next_offset: i64,
+    /// An aborted transaction goes on there, which a further read would list a second time.
+    pub(super) is_in_aborted: bool,
 }
 
 /// The results that one request has gathered so far.
@@ -91,9 +93,8 @@ impl Round {
     /// Prepares another read of a partition. Returns the end and the size of the records that it
     /// continues, or else discards the partition's result.
     pub(super) fn resume(&mut self, number: usize) -> Option<(ReadEnd, usize)> {
-        // A transaction that goes on in the next read would be listed as aborted a second time.
-        let read = self.read.get(&number).filter(|read| read.aborted.is_empty());
-        if let Some((end, read)) = self.ends.get(&number).zip(read) {
+        let end = self.ends.get(&number).filter(|end| !end.is_in_aborted);
+        if let Some((end, read)) = end.zip(self.read.get(&number)) {
             return Some((*end, read.records.len()));
         }
         self.forget(number);
@@ -115,12 +116,45 @@ impl Round {
     pub(super) fn take(&mut self, number: usize, mut read: FetchedPartition, end: Option<ReadEnd>) {
         let is_refusal = read.records.is_empty() && read.must_be_sent();
         self.is_urgent |= is_refusal;
+        let end = end.or(self.ends.get(&number).copied());
         if let Some(mut earlier) = self.forget(number).filter(|_| !is_refusal) {
             read.records.into_vec().into_iter().for_each(|piece| earlier.records.push(piece));
-            read.records = earlier.records;
+            earlier.aborted.append(&mut read.aborted);
+            (read.records, read.aborted) = (earlier.records, earlier.aborted);
         }
         self.bytes += read.records.len();
         self.ends.extend(end.filter(|_| !read.records.is_empty()).map(|end| (number, end)));
         self.read.insert(number, read);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use waymark_node_budget::{Account, Pool};
+
+    use super::*;
+
+    /// Adds a read of one byte that belongs to an aborted transaction.
+    fn take_aborted(round: &mut Round, offset: i64, is_in_aborted: bool) {
+        let records = Bytes::from_static(b"x").into();
+        let read = FetchedPartition {
+            aborted: vec![(7, offset)],
+            records,
+            ..FetchedPartition::refused(0, 0)
+        };
+        let end = ReadEnd { at: TopicPartition::default(), next_offset: offset + 2, is_in_aborted };
+        round.take(0, read, Some(end));
+    }
+
+    #[tokio::test]
+    async fn a_read_is_continued_unless_it_ends_in_an_aborted_transaction() {
+        let mut round = Round::new(Account::detached().lease(Pool::Responses), false);
+        take_aborted(&mut round, 0, false);
+        assert_eq!(round.resume(0).map(|(end, bytes)| (end.next_offset, bytes)), Some((2, 1)));
+        take_aborted(&mut round, 2, true);
+        assert_eq!((round.bytes, &round.read[&0].aborted[..]), (2, &[(7, 0), (7, 2)][..]));
+        assert!(round.resume(0).is_none());
+        assert_eq!((round.bytes, round.read.len()), (0, 0));
     }
 }

@@ -255,6 +255,7 @@ impl RecordLogs for Fake {
             marks: log.marks,
             preferred_replica: None,
             aborted: Vec::new(),
+            ends_in_aborted: false,
             hidden: Vec::new(),
             is_blocked: false,
         })

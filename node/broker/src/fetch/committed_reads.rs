@@ -162,6 +162,7 @@ fn apply_view(read: &mut Batches, aborted: &AbortedIndex, is_raw: bool) {
         }
     }
     read.bytes = kept;
+    read.ends_in_aborted = !unended.is_empty();
 }
 
 impl LogReader {
@@ -278,6 +279,7 @@ mod tests {
         apply_view(&mut read, &AbortedIndex(vec![aborted]), true);
         assert_eq!((read.next_offset, read.is_blocked, read.aborted), (3, false, vec![(7, 0)]));
         assert_eq!(read.bytes.len(), 2 * HEADER_LEN);
+        assert!(read.ends_in_aborted);
     }
 
     #[test]
@@ -290,7 +292,7 @@ mod tests {
             read.bytes.push(Bytes::from(marker.clone()));
             let aborted = AbortedTransaction { producer_id: 7, first_offset: 0, marker_offset };
             apply_view(&mut read, &AbortedIndex(vec![aborted]), true);
-            assert_eq!(read.next_offset, next_offset);
+            assert_eq!((read.next_offset, read.ends_in_aborted), (next_offset, false));
         }
     }
 
