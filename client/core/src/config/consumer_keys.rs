@@ -72,7 +72,8 @@ pub const CONSUMER_KEYS: &[Key<ConsumerConfig>] = &[
         name: "fetch.max.wait.ms",
         value_type: ValueType::Number(0, 60_000, "ms"),
         default: "500",
-        doc: "The maximum time that a node waits to accumulate `fetch.min.bytes`.",
+        doc: "The maximum time that a node waits to accumulate `fetch.min.bytes`. \
+              A node also sends what it has after five seconds, so a larger value has no effect.",
         set: |config, value| config.fetch_max_wait = value.millis(),
     },
     Key {
