@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::{Duration, timeout};
-use waymark_client::{ConsumerConfig, Error, Notice, OffsetReset};
+use waymark_client::{ConsumerConfig, Error, ErrorCode, Notice, OffsetReset};
 
 use crate::cluster::{Cluster, PATIENCE, eventually};
 use crate::commands::waymark;
@@ -179,6 +179,28 @@ async fn a_deleted_topic_is_a_notice_and_the_last_one_is_an_error() {
     cluster.run("topic delete b");
     let error = timeout(PATIENCE, consumer.recv()).await.expect("an error").unwrap_err();
     assert!(matches!(&error, Error::UnknownTopic { topic, .. } if &**topic == "b"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_assigned_reader_commits_no_offset_of_a_deleted_topic_to_its_successor() {
+    let cluster = Cluster::start("").await;
+    cluster.run("topic create a b");
+    let config = ConsumerConfig::default().group_id("g").auto_offset_reset(OffsetReset::Earliest);
+    let consumer = cluster.client().await.consumer(config).unwrap();
+    consumer.assign([("a", 0), ("b", 0)]).await.unwrap();
+    for topic in ["a", "b"] {
+        cluster.run_with(&format!("produce {topic}"), "old\n");
+        timeout(PATIENCE, consumer.recv()).await.expect("a record").unwrap();
+    }
+    cluster.run("topic delete a");
+    cluster.run("topic create a");
+    cluster.run_with("produce a", "first\nsecond\n");
+    eventually("a notice comes", async || consumer.take_notices().pop().ok_or("none")).await;
+    let refusal = consumer.commit_offsets([(("a", 0), 1)]).await.unwrap_err();
+    assert!(refusal.is(ErrorCode::TopicIdMismatch), "{refusal}");
+    consumer.commit_sync().await.expect("the other topic's offset is still committed");
+    assert_eq!(cluster.run("consume a --group g -e"), "first\nsecond\n");
+    assert_eq!(cluster.run("consume b --group g -e"), "");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep_until};
@@ -16,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use waymark_proto::v1 as wire;
 
 use super::membership_status::MembershipStatus;
-use super::state::SharedState;
+use super::state::{ConsumerState, SharedState};
 use crate::client::Client;
 use crate::config::{AutoCommit, ConsumerConfig};
 use crate::error::{Error, ErrorCode, Result};
@@ -25,6 +26,31 @@ use crate::retry::Repeat;
 use crate::rpc;
 
 pub(super) type OffsetsToCommit = BTreeMap<TopicPartition, OffsetAndMetadata>;
+
+/// The id of the topic from which each manually assigned partition was read. No fencing epoch keeps
+/// the offset of such a partition from reaching a new topic with the same name.
+#[derive(Debug, Default)]
+pub(super) struct SourceTopics(BTreeMap<TopicPartition, [u8; 16]>);
+
+impl SourceTopics {
+    pub(super) fn of(state: &ConsumerState, offsets: &OffsetsToCommit) -> Self {
+        let manual = state.slots().iter().filter(|slot| slot.fencing_epoch.is_none());
+        let committed = manual.filter(|slot| offsets.contains_key(&slot.at));
+        Self(committed.map(|slot| (slot.at.clone(), slot.topic_id)).collect())
+    }
+
+    /// Returns the items of a commit, each with the id of its topic if that is known.
+    pub(super) fn items(&self, offsets: &OffsetsToCommit) -> Vec<wire::OffsetCommit> {
+        let item = |(at, offset)| {
+            let mut item = rpc::offset_commit(at, offset);
+            if let Some((topic, id)) = item.topic.as_mut().zip(self.0.get(at)) {
+                topic.topic_id = Bytes::copy_from_slice(id);
+            }
+            item
+        };
+        offsets.iter().map(item).collect()
+    }
+}
 
 /// The outcome of a commit, to be awaited or dropped.
 #[derive(Debug)]
@@ -58,6 +84,7 @@ pub(super) enum CommitCause {
 #[derive(Debug, Default)]
 struct PendingCommit {
     offsets: OffsetsToCommit,
+    topics: SourceTopics,
     cause: CommitCause,
     callers: Vec<oneshot::Sender<Result<()>>>,
 }
@@ -125,6 +152,17 @@ impl Committer {
 
     /// Queues a commit behind the commit in flight. Even an empty commit waits for that one.
     pub(super) fn submit(&self, offsets: OffsetsToCommit, cause: CommitCause) -> CommitFuture {
+        let topics = SourceTopics::of(&self.shared.lock(), &offsets);
+        self.submit_from(topics, offsets, cause)
+    }
+
+    /// Like [`Self::submit`], for a caller that holds the lock of the consumer's state.
+    pub(super) fn submit_from(
+        &self,
+        topics: SourceTopics,
+        offsets: OffsetsToCommit,
+        cause: CommitCause,
+    ) -> CommitFuture {
         if self.group.is_none() {
             return CommitFuture(Err(Some(Error::NoGroup)));
         }
@@ -132,6 +170,7 @@ impl Committer {
         let mut waiting = self.waiting.lock();
         let merged = waiting.get_or_insert_default();
         merged.merge(offsets);
+        merged.topics.0.extend(topics.0);
         merged.cause = merged.cause.max(cause);
         // Remove callers that dropped their future, or per-record commits would pile them up.
         merged.callers.retain(|caller| !caller.is_closed());
@@ -182,7 +221,7 @@ impl Committer {
             let due = |commit: &mut PendingCommit| !quiet || commit.cause == CommitCause::Revoke;
             let next = self.waiting.lock().take_if(due);
             let Some(next) = next else { continue };
-            let outcome = self.send(&client, next.offsets.clone(), next.cause).await;
+            let outcome = self.send(&client, next.offsets.clone(), &next.topics, next.cause).await;
             match &outcome {
                 Ok(()) => committed.extend(next.offsets),
                 Err(error) => {
@@ -205,6 +244,7 @@ impl Committer {
         &self,
         client: &Client,
         mut offsets: OffsetsToCommit,
+        topics: &SourceTopics,
         cause: CommitCause,
     ) -> Result<()> {
         let mut outcome = Ok(());
@@ -213,7 +253,7 @@ impl Committer {
             let taken = client
                 .call("committing offsets", Repeat::Harmless, |link, timeout| {
                     // Rebuilt for each attempt, because the generation may have changed.
-                    let request = self.request(these, cause, sequence);
+                    let request = self.request(topics.items(these), cause, sequence);
                     async move { rpc::commit(&link, request?, timeout).await }
                 })
                 .await
@@ -288,14 +328,14 @@ impl Committer {
 
     fn request(
         &self,
-        offsets: &OffsetsToCommit,
+        offsets: Vec<wire::OffsetCommit>,
         cause: CommitCause,
         sequence: i64,
     ) -> Result<wire::CommitOffsetsRequest> {
         Ok(wire::CommitOffsetsRequest {
             group_id: self.group.as_deref().unwrap_or_default().to_owned(),
             member: Some(self.member()?),
-            offsets: offsets.iter().map(|(at, offset)| rpc::offset_commit(at, offset)).collect(),
+            offsets,
             all_or_nothing: Some(true),
             commit_seq: sequence,
             commit_seq_in_line: !self.member_status.is_subscribed(),

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use waymark_proto::v1 as wire;
 
 use super::Consumer;
+use super::commit::SourceTopics;
 use crate::config::{AutoCommit, ConfigError};
 use crate::error::{Error, Result};
 use crate::record::{ConsumerRecord, OffsetAndMetadata, TopicPartition};
-use crate::rpc;
 
 /// The inputs from one partition.
 #[derive(Debug)]
@@ -62,8 +62,8 @@ impl<'a> Inputs<'a> {
                 "must be false for a consumer whose offsets an atomic write commits".to_owned();
             return Err(ConfigError::Conflict { key: "enable.auto.commit", rule }.into());
         }
-        let offsets: Vec<_> =
-            self.ranges.iter().map(|(at, it)| rpc::offset_commit(at, &it.next)).collect();
+        let positions = self.next_positions();
+        let offsets = SourceTopics::of(&core.shared.lock(), &positions).items(&positions);
         let is_member = core.member_status.is_subscribed() && !offsets.is_empty();
         let member = is_member.then(|| core.committer.member()).transpose()?;
         Ok(wire::AtomicWriteRequest { group_id, member, offsets, ..Default::default() })

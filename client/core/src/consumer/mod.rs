@@ -195,7 +195,8 @@ impl Consumer {
         state.assign(assignment);
         if !uncommitted.is_empty() {
             // Under the lock, so that it cannot overtake a commit of the first records.
-            drop(self.core.committer.submit(uncommitted, CommitCause::Auto));
+            let topics = commit::SourceTopics::of(&state, &uncommitted);
+            drop(self.core.committer.submit_from(topics, uncommitted, CommitCause::Auto));
         }
         if let StartAt::Offset(offset) = start {
             for at in &fresh {

@@ -118,6 +118,8 @@ impl ConsumerState {
         }
         if let Some(slot) = self.slots.iter_mut().find(|slot| slot.run == run) {
             slot.stopped = true;
+            // No group takes the partition away, and its offset would fail every later commit.
+            slot.without_position |= slot.fencing_epoch.is_none();
         }
     }
 
