@@ -165,16 +165,18 @@ async fn a_follower_that_cannot_use_the_bucket_leaves_its_readers_to_the_leader(
     let cluster = cluster_with(&format!("url = '{}'", url_of(bucket.path())));
     let mut cluster = cluster.in_racks().begin().await;
     create_tiered_topic(&cluster).await;
-    produce(&cluster, 0..100);
+    produce(&cluster, 0..500);
     await_offload(&cluster, TOPIC).await;
     cluster.run("cluster health --wait 1m");
     let follower = leader(&cluster.client().await, TOPIC).await % 3 + 1;
     cluster.set(follower, "WAYMARK_BUCKET_URL", url_of(&bucket.path().join("unmounted")));
     cluster.kill(follower);
     cluster.boot(follower);
-    let consume = format!("consume {TOPIC} --from beginning -e -X client.rack=rack-{follower}");
+    // With a small buffer, the consumer moves to the follower before the leader has sent it all.
+    let settings = format!("-X client.rack=rack-{follower} -X fetch.max.bytes=65536");
+    let consume = format!("consume {TOPIC} --from beginning -e {settings}");
     eventually("the follower has been asked, and has logged its failure", async || {
-        assert!(cluster.run(&consume) == values(0..100), "records are missing");
+        assert!(cluster.run(&consume) == values(0..500), "records are missing");
         let log = cluster.log(follower);
         if log.contains("cannot download offloaded records") { Ok(()) } else { Err(log) }
     })
