@@ -59,11 +59,14 @@ package() {
     binutils "$machine" strip --strip-all -o "$program" "$built"
     (cd "$out" && binutils "$machine" objcopy --add-gnu-debuglink="$name.debug" tree/usr/bin/waymark)
     check_binary "$machine" "$program"
+    deploy/third-party-licenses.sh "$machine-unknown-linux-gnu" >"$out/tree/usr/share/doc/waymark/THIRD-PARTY-LICENSES"
+    (cd "$out/tree" && find usr -type f -print0 | sort --zero-terminated | xargs --null md5sum) >"$out/tree/DEBIAN/md5sums"
     cat >"$out/tree/DEBIAN/control" <<CONTROL
 Package: waymark
 Version: $version
 Architecture: $architecture
 Maintainer: Waymark <waymark@localhost>
+Installed-Size: $(du --summarize --apparent-size --block-size=1K --exclude=DEBIAN "$out/tree" | cut -f 1)
 Depends: libc6 (>= $glibc)
 Recommends: ca-certificates
 Section: database
@@ -76,7 +79,7 @@ CONTROL
     tar --create --gzip --file "$out/$name.tar.gz" --owner 0 --group 0 --transform "s,^,$name/," \
         --directory "$out/tree/usr/bin" waymark \
         --directory "$out/tree/usr/lib/systemd/system" waymark.service waymark-mirror@.service \
-        --directory "$out/tree/usr/share/doc/waymark" LICENSE
+        --directory "$out/tree/usr/share/doc/waymark" LICENSE THIRD-PARTY-LICENSES
     mv "$program" "$out/$name"
 }
 
@@ -119,10 +122,10 @@ install --mode 644 deploy/debian/node.toml "$out/tree/etc/waymark/"
 install --mode 644 deploy/debian/needrestart.conf "$out/tree/etc/needrestart/conf.d/waymark.conf"
 install --mode 644 LICENSE "$out/tree/usr/share/doc/waymark/copyright"
 # The manual and the files that it links to, laid out as in the repository, so that its links work.
-find docs ./*.md LICENSE deploy client/{examples,go/main.go} proto/proto tests/{EVIDENCE.md,regressions.txt} \
+find docs ./*.md LICENSE deploy client/{examples,go/main.go} proto/proto tests/{EVIDENCE.md,regressions.txt,libraries/pins.txt} \
     node/tests/{differential/known.txt,e2e/python_client.py} -type f ! -name '*.pyc' \
     -exec install --mode 644 -D {} "$out/tree/usr/share/doc/waymark/{}" ';'
-install --mode 755 deploy/debian/postinst deploy/debian/prerm "$out/tree/DEBIAN/"
+install --mode 755 deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm "$out/tree/DEBIAN/"
 printf '%s\n' /etc/waymark/node.toml /etc/needrestart/conf.d/waymark.conf >"$out/tree/DEBIAN/conffiles"
 
 for machine in "${machines[@]}"; do package "$machine"; done

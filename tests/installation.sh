@@ -45,7 +45,10 @@ mkdir -p "$folder/package/var/lib/dpkg/"{info,updates}
 touch "$folder/package/var/lib/dpkg/status"
 in_package --install "${CARGO_TARGET_DIR:-target}"/packages/waymark_*.deb
 try "$folder/package/usr/bin/waymark" 17001 true
-in_package --remove waymark
+grep --quiet '^==== zstd-sys ' "$folder/package/usr/share/doc/waymark/THIRD-PARTY-LICENSES"
+(cd "$folder/package" && md5sum --check --quiet var/lib/dpkg/info/waymark.md5sums)
+in_package --purge waymark
+[ ! -e "$folder/package/etc/waymark" ]
 
 git clone --quiet --no-local . "$folder/clone" 2>/dev/null || git -C "$folder/clone" pull --quiet
 CARGO_TARGET_DIR=$folder/target cargo install --quiet --git "file://$folder/clone" --locked --force --root "$folder/installed" \
