@@ -35,6 +35,7 @@ pub(crate) fn notes(balancer: &Balancer, tenants: &Tenants) -> Vec<Problem> {
     of_cluster
         .into_iter()
         .flatten()
+        .chain(absent_nodes_note(core))
         .chain(tenants.full_tenants_note())
         .chain(balancer.balance_notes())
         .chain(balancer.partition_notes())
@@ -43,6 +44,24 @@ pub(crate) fn notes(balancer: &Balancer, tenants: &Tenants) -> Vec<Problem> {
         .chain(crate::share::missing_authors_note(core))
         .chain(about)
         .collect()
+}
+
+/// Names the nodes in `cluster.nodes` that have never joined. A node that once ran alone keeps its
+/// own cluster, whatever its list says later.
+fn absent_nodes_note(core: &BrokerCore) -> Option<Problem> {
+    let absent = core.catalog(|catalog| {
+        let listed = core.consensus.listed_nodes();
+        Vec::from_iter(listed.filter(|node| catalog.node_phase(*node).is_none()))
+    });
+    let absent = absent.ok().filter(|absent| !absent.is_empty())?;
+    let what = format!(
+        "the cluster was formed without {}, so topics may have fewer replicas than you expect",
+        enumerated("node", &absent)
+    );
+    let remedy = "Add the missing nodes as docs/operate/scaling.md describes. If you do not need \
+                  the data, you can instead start all nodes with empty data directories";
+    let subject = format!("cluster.nodes of node {}", core.node);
+    core.consensus.other_members().is_none().then(|| Problem::with_remedy(subject, what, remedy))
 }
 
 /// Compares each node's `cluster.leader_racks` with the others', and with the nodes' racks.

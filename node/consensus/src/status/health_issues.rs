@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use waymark_node_state::access::{SharedResource, Team};
 use waymark_node_storage::journal::Journal;
 use waymark_node_storage::shard_store::DamagedRange;
-use waymark_proto::ids::ShardId;
+use waymark_proto::ids::{NodeId, ShardId};
 
 use super::node_condition;
 use crate::bootstrap::join;
@@ -56,6 +56,11 @@ impl Consensus {
     #[must_use]
     pub fn other_members(&self) -> Option<OtherMembers> {
         self.context.other_members()
+    }
+
+    /// Returns the nodes that this node's configuration lists.
+    pub fn listed_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.context.nodes.iter().map(|info| info.node)
     }
 
     /// Returns the reason and the cure if this node was removed from its cluster.
