@@ -139,6 +139,13 @@ impl Config {
         ];
         let differs = advertised.iter().find(|(_, own, listed)| !own.is_empty() && own != listed);
         differs.map_or(Ok(()), |(setting, own, listed)| {
+            if listed.is_empty() {
+                return Err(ConfigError::Contradiction(format!(
+                    "{setting} cannot be combined with cluster.nodes, because the other nodes \
+                     would not know it: remove {setting}, and add a kafka address to this node's \
+                     entry in the list on every node"
+                )));
+            }
             Err(ConfigError::Contradiction(format!(
                 "{setting} is {own}, but cluster.nodes says that this node is reached at \
                  {listed}: remove {setting}, or change the list on every node"

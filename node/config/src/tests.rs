@@ -257,6 +257,9 @@ fn a_node_tells_the_address_that_it_is_given_for_others() {
     let list = r#"nodes = [{ id = 1, client = "a:1", peer = "a:2" }]"#;
     let refused = complaint(&format!("[cluster]\n{list}\n[advertise]\nclient = \"b:1\""));
     assert!(refused.contains("cluster.nodes says that this node is reached at a:1"), "{refused}");
+    let kafka = "[listen]\nkafka = \"0.0.0.0:3\"\n[advertise]\nkafka = \"a:3\"";
+    let refused = complaint(&format!("[cluster]\n{list}\n{kafka}"));
+    assert!(refused.contains("add a kafka address to this node's entry"), "{refused}");
 }
 
 #[test]

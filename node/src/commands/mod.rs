@@ -34,6 +34,7 @@ mod backup;
 mod cert;
 mod console;
 mod contents;
+mod data_owner;
 mod defaults;
 mod demo;
 mod dev;

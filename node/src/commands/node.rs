@@ -19,12 +19,14 @@ use waymark_proto::tcp::is_temporary;
 use waymark_proto::transport::TcpDial;
 
 use super::{
-    CommandFailure, address, console, defaults, dev, process, run_async, telemetry, usage, volume,
+    CommandFailure, address, console, data_owner, defaults, dev, process, run_async, telemetry,
+    usage, volume,
 };
 
 /// `EX_CONFIG` of sysexits.h: a supervisor need not start the node again before someone has changed
 /// its configuration or its data directory.
 const REFUSED: u8 = 78;
+const LOOPBACK: &str = "127.0.0.1";
 const OF_KAFKA: &str = "this is the configuration of a Kafka broker, but a node needs a TOML file. \
                         `waymark node --config` prints the equivalent file to standard output: \
                         save it, review it, and use it instead";
@@ -127,6 +129,7 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
     volume::check(&config).map_err(NodeFailure::Permanent).map_err(with_format)?;
     advertise_reachable_addresses(&mut config);
     config.fit_open_files(process::raise_open_files());
+    let borrowed_data = data_owner::borrow(Path::new(&config.node.data));
     let ended: Result<(), NodeFailure> = run_async(config.node.threads, async {
         let asked = process::asked_to_stop()?;
         let orphaned = arguments.until_stdin_closes.then(process::stdin_closed).transpose()?;
@@ -144,6 +147,9 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
         };
         serve(&config, stop.boxed()).await
     });
+    if let Some(Err(error)) = borrowed_data.map(data_owner::give_back) {
+        tracing::warn!(%error, "cannot return the files to the owner of the data directory");
+    }
     ended.map_err(with_format)
 }
 
@@ -158,7 +164,7 @@ pub(super) fn machine_name(configs: &[Config]) -> String {
 fn name_or_loopback(name: String, resolves: io::Result<bool>, configs: &[Config]) -> String {
     let has_remote_seed = configs.iter().any(Config::has_remote_seed);
     let is_known = resolves.unwrap_or_else(|error| is_temporary(&error) && has_remote_seed);
-    if is_known { name } else { "127.0.0.1".to_owned() }
+    if is_known { name } else { LOOPBACK.to_owned() }
 }
 
 /// Advertises the host name in place of `0.0.0.0`, which clients and peers cannot connect to.
@@ -170,6 +176,9 @@ fn advertise_reachable_addresses(config: &mut Config) {
         if needs_name { machine_name(std::slice::from_ref(config)) } else { String::new() };
     for (derived, unnamed) in config.derive_addresses(&machine).into_iter().zip(without_name) {
         let host = match unnamed.advertised.starts_with(':') {
+            true if machine == LOOPBACK => {
+                "the loopback address (this machine's host name does not resolve)"
+            }
             true => "this machine's host name",
             false => "the host of the node's other address",
         };

@@ -3,9 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use serde_json::{Value, json};
 use waymark_client::cli::OutputFormat;
@@ -70,32 +68,9 @@ pub(super) fn run(arguments: &RecoverArguments) -> Result<(), CommandFailure> {
             Err(error) => Err(CommandFailure(error.to_string())),
         };
         let data = Path::new(&config.node.data);
-        let given_back = give_back(data);
+        let given_back = super::data_owner::give_back(data);
         done.and(given_back.map_err(|error| CommandFailure::because(data.display(), error)))
     })
-}
-
-/// When run as root, transfers all files in the data directory to the directory's owner. The node
-/// runs as that user and must be able to open them.
-pub(super) fn give_back(data: &Path) -> io::Result<()> {
-    let owner = match fs::metadata(data) {
-        Ok(owner) if rustix::process::geteuid().is_root() => owner,
-        _ => return Ok(()),
-    };
-    let mut folders = vec![data.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder)? {
-            let entry = entry?;
-            let found = entry.metadata()?;
-            if (found.uid(), found.gid()) != (owner.uid(), owner.gid()) {
-                lchown(entry.path(), Some(owner.uid()), Some(owner.gid()))?;
-            }
-            if found.is_dir() {
-                folders.push(entry.path());
-            }
-        }
-    }
-    Ok(())
 }
 
 async fn recover(

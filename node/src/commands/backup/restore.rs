@@ -27,7 +27,7 @@ use waymark_proto::printable::printable;
 
 use super::bucket::{BackupAddress, defects_output, not_found, open_store, refused};
 use super::{loss, open_to_read, progress_bar, time_text, unusable};
-use crate::commands::recover::give_back;
+use crate::commands::data_owner::give_back;
 use crate::commands::{CommandFailure, node, volume};
 
 /// Restore a backup into the data directory of one node of a new cluster
