@@ -55,3 +55,9 @@ def test_a_bad_profile_is_never_quoted(tmp_path: Path, line: str, cure: str) -> 
     with pytest.raises(ValueError, match=cure) as error:
         resolve("a:1", tmp_path / "profile", {})
     assert "hunter2" not in str(error.value)
+
+
+def test_a_java_setting_is_not_ignored_silently(tmp_path: Path) -> None:
+    (tmp_path / "profile").write_text("ssl.truststore.location=ca.pem")
+    with pytest.warns(UserWarning, match="set ssl.ca.location instead"):
+        resolve("a:1", tmp_path / "profile", {})

@@ -2,6 +2,7 @@
 
 import base64
 import os
+import warnings
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -17,6 +18,12 @@ PROFILE_FILES = {
     "ssl.certificate.location": "certificate_file",
     "ssl.key.location": "key_file",
     "sasl.oauthbearer.token.location": "token_file",
+}
+# Settings of Kafka's Java client, each with what replaces it here.
+JAVA_KEYS = {
+    "ssl.truststore.location": "ssl.ca.location",
+    "ssl.keystore.location": "ssl.certificate.location and ssl.key.location",
+    "sasl.jaas.config": "sasl.username and sasl.password",
 }
 
 
@@ -92,6 +99,8 @@ def _read_profile(path: Path) -> dict[str, Any]:
             raise ValueError(f"{path}: only commands log in by oidc.*; set sasl.oauthbearer.token.location instead")
         if key == "security.protocol":
             found["tls"] = value.upper() != "PLAINTEXT"
+        elif key in JAVA_KEYS:
+            warnings.warn(f"{path}: only commands read {key}; set {JAVA_KEYS[key]} instead", stacklevel=2)
         elif key in PROFILE_TEXTS:
             found[PROFILE_TEXTS[key]] = value
         elif key in PROFILE_FILES:

@@ -39,6 +39,12 @@ const PROFILE_KEYS = new Map<string, Exclude<keyof Given, 'tls' | 'retryMs'>>([
   ['ssl.key.location', 'keyFile'],
   ['sasl.oauthbearer.token.location', 'tokenFile'],
 ]);
+/** Settings of Kafka's Java client, each with what replaces it here. */
+const JAVA_KEYS = new Map([
+  ['ssl.truststore.location', 'ssl.ca.location'],
+  ['ssl.keystore.location', 'ssl.certificate.location and ssl.key.location'],
+  ['sasl.jaas.config', 'sasl.username and sasl.password'],
+]);
 
 /** The environment's credential never goes to an address that the program names. */
 export function resolveSettings(address: string | undefined, options: ConnectOptions): Settings {
@@ -131,6 +137,8 @@ function readProfile(path: string): Given {
     if (key.startsWith('oidc.')) {
       throw new TypeError(`${path}: only commands log in by oidc.*; set sasl.oauthbearer.token.location instead`);
     }
+    const replacement = JAVA_KEYS.get(key);
+    if (replacement) process.emitWarning(`${path}: only commands read ${key}; set ${replacement} instead`);
     if (key === 'security.protocol') found.tls = value.toUpperCase() !== 'PLAINTEXT';
     const name = PROFILE_KEYS.get(key);
     if (name) found[name] = key.endsWith('.location') ? resolve(dirname(path), value) : value;
