@@ -21,7 +21,7 @@ use super::error_codes::{
     code_of,
 };
 use super::fetch_response::{FetchResponse, FetchedPartition, PartitionName};
-use super::fetch_round::{ReadEnd, Round};
+use super::fetch_round::{PartitionRead, ReadEnd, Round};
 use super::fetch_session::{Awaited, ConnectionSession, FetchSession, ReadPartition};
 use super::offsets::isolation;
 use super::response::Response;
@@ -55,34 +55,6 @@ struct PlannedRead {
     room: usize,
     /// The end of what the request has already read of the partition.
     after: Option<ReadEnd>,
-}
-
-/// The outcome of a planned read.
-enum PartitionRead {
-    UnknownTopic(Failure),
-    NoRoom(TopicPartition),
-    Done(TopicPartition, Result<Batches>),
-}
-
-impl PartitionRead {
-    /// Whether the limits kept records out. Whole batches rarely add up to a limit, so waiting for
-    /// a minimum near that limit would slow down a consumer that is behind.
-    fn leaves_records(&self) -> bool {
-        match self {
-            Self::NoRoom(_) => true,
-            Self::Done(_, Ok(read)) => !read.is_at_end(),
-            Self::UnknownTopic(_) | Self::Done(_, Err(_)) => false,
-        }
-    }
-
-    fn end(&self) -> Option<ReadEnd> {
-        let Self::Done(at, Ok(read)) = self else { return None };
-        Some(ReadEnd {
-            at: *at,
-            next_offset: read.next_offset,
-            is_in_aborted: read.ends_in_aborted,
-        })
-    }
 }
 
 impl KafkaService {

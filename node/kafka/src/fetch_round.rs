@@ -5,9 +5,38 @@ use std::collections::BTreeMap;
 use tokio::time::timeout;
 use waymark_node_broker::logs::Batches;
 use waymark_node_budget::{Lease, RECORDS_WAIT};
+use waymark_proto::failure::{Failure, Result};
 use waymark_proto::ids::TopicPartition;
 
 use super::fetch_response::FetchedPartition;
+
+/// The outcome of a planned read.
+pub(super) enum PartitionRead {
+    UnknownTopic(Failure),
+    NoRoom(TopicPartition),
+    Done(TopicPartition, Result<Batches>),
+}
+
+impl PartitionRead {
+    /// Whether the limits kept records out. Whole batches rarely add up to a limit, so waiting for
+    /// a minimum near that limit would slow down a consumer that is behind.
+    pub(super) fn leaves_records(&self) -> bool {
+        match self {
+            Self::NoRoom(_) => true,
+            Self::Done(_, Ok(read)) => !read.is_at_end(),
+            Self::UnknownTopic(_) | Self::Done(_, Err(_)) => false,
+        }
+    }
+
+    pub(super) fn end(&self) -> Option<ReadEnd> {
+        let Self::Done(at, Ok(read)) = self else { return None };
+        Some(ReadEnd {
+            at: *at,
+            next_offset: read.next_offset,
+            is_in_aborted: read.ends_in_aborted,
+        })
+    }
+}
 
 /// Where the records that a waiting request has of a partition end.
 #[derive(Debug, Clone, Copy)]
