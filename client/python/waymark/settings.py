@@ -100,7 +100,7 @@ def _read_profile(path: Path) -> dict[str, Any]:
         if key == "security.protocol":
             found["tls"] = value.upper() != "PLAINTEXT"
         elif key in JAVA_KEYS:
-            warnings.warn(f"{path}: only commands read {key}; set {JAVA_KEYS[key]} instead", stacklevel=2)
+            warnings.warn(f"{path}: this package ignores {key}; set {JAVA_KEYS[key]} instead", stacklevel=2)
         elif key in PROFILE_TEXTS:
             found[PROFILE_TEXTS[key]] = value
         elif key in PROFILE_FILES:

@@ -138,7 +138,7 @@ function readProfile(path: string): Given {
       throw new TypeError(`${path}: only commands log in by oidc.*; set sasl.oauthbearer.token.location instead`);
     }
     const replacement = JAVA_KEYS.get(key);
-    if (replacement) process.emitWarning(`${path}: only commands read ${key}; set ${replacement} instead`);
+    if (replacement) process.emitWarning(`${path}: this package ignores ${key}; set ${replacement} instead`);
     if (key === 'security.protocol') found.tls = value.toUpperCase() !== 'PLAINTEXT';
     const name = PROFILE_KEYS.get(key);
     if (name) found[name] = key.endsWith('.location') ? resolve(dirname(path), value) : value;
