@@ -65,8 +65,9 @@ pub(super) async fn with_empty_disk(
     if !is_lost.swap(has_lost_disk, Ordering::Relaxed) && has_lost_disk {
         tracing::warn!(
             %node, peer = %peer.node, %cluster,
-            "this disk is empty, but a peer has data of a cluster that includes this node: the \
-             node has lost its votes and acknowledged entries, so its replicas will be replaced"
+            "this disk is empty, but a peer has data of a cluster that includes this node, so its \
+             replicas will be copied from its peers. This is expected if the node is starting for \
+             the first time. Otherwise, it has lost its votes and acknowledged entries"
         );
         sleep(EMPTY_DISK_PAUSE).await;
     }
