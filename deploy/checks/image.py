@@ -1,7 +1,8 @@
 """Builds the container file with buildah, and starts a node in the image.
 
 Nothing is pulled or compiled. Both base images are stand-ins made of this machine's files, and the stand-in for cargo hands over
-PROGRAM. Every instruction of the container file runs as it is written. Says so where no builder runs.
+PROGRAM. The script that collects licences has a stand-in too. Every instruction of the container file runs as it is written.
+Says so where no builder runs.
 The image for the other architecture is built too, with stand-ins for apt, rustup and the cross compiler, but it is not started.
 
     image.py PROGRAM
@@ -136,6 +137,7 @@ def cross_build(context: pathlib.Path) -> None:
     assert json.loads(buildah("inspect", "--type", "image", "other"))["OCIv1"]["architecture"] == OTHER
     root = pathlib.Path(buildah("mount", buildah("from", "--pull-never", "--arch", OTHER, "other")))
     assert (root / "usr/bin/waymark").read_bytes() == f"{TRIPLE}\n".encode(), f"the image for {OTHER} has another binary"
+    assert (root / "usr/share/doc/waymark/THIRD-PARTY-LICENSES").read_text() == f"notices for {TRIPLE}\n"
     print(f"Containerfile: the image for {OTHER} gets the cross-compiled binary")
 
 
@@ -151,6 +153,11 @@ def build_and_start(program: pathlib.Path) -> None:
         return
     context = pathlib.Path(tempfile.mkdtemp())
     shutil.copy(program, context / "program")
+    shutil.copy(CONTAINERFILE.parent.parent / "LICENSE", context)
+    notices = context / "deploy/third-party-licenses.sh"
+    notices.parent.mkdir()
+    notices.write_text('#!/bin/sh\necho "notices for $1"\n')
+    notices.chmod(0o755)
     try:
         make_base(base, program)
         buildah("build", "--pull-never", "--file", CONTAINERFILE, "--tag", "waymark", context)
