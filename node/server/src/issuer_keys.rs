@@ -19,7 +19,7 @@ use waymark_proto::tls::{TlsError, client_config, read_key_set, read_roots, syst
 use waymark_proto::transport::Dial;
 
 /// The time for one fetch, and the largest answer.
-const WITHIN: Duration = Duration::from_secs(5);
+const WITHIN: Duration = Duration::from_secs(10);
 const MOST_BYTES: usize = 1 << 20;
 
 type Fallible<T> = Result<T, Box<dyn Error + Send + Sync>>;

@@ -11,13 +11,15 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use waymark_proto::secret::Secret;
 
 /// The interval at which a server's keys are fetched without a cause.
 const REFRESH: Duration = Duration::from_secs(3_600);
 /// The least time between two fetches. One that is due begins within twice this time.
 const QUIET: Duration = Duration::from_secs(5);
+/// The longest that a caller waits for keys. It gets its error before its connection times out.
+const MOST_WAIT: Duration = Duration::from_secs(5);
 /// The most unverified tokens that are remembered. A forgotten one waits for a further fetch.
 const MOST_UNVERIFIED: usize = 1_024;
 
@@ -86,16 +88,20 @@ impl TokenKeys {
             let keys = current();
             !Arc::ptr_eq(&keys, &tried) && is_signed_by(&keys)
         };
-        let mut fetches = self.fetches.lock().await;
-        if verifies_now() {
-            return Some(true);
-        }
-        let at_arrival = fetches.note_unverified(token);
-        if fetches.is_older_than(QUIET) {
-            self.fetch(source, &mut fetches).await;
-        }
-        let is_foreign = fetches.has_succeeded && fetches.count > at_arrival;
-        drop(fetches);
+        let is_foreign = async {
+            let mut fetches = self.fetches.lock().await;
+            if verifies_now() {
+                return false;
+            }
+            let at_arrival = fetches.note_unverified(token);
+            // Retries are left to `keep_fresh`, which can wait longer for a slow issuer.
+            let has_failed = fetches.count > 0 && !fetches.has_succeeded;
+            if fetches.is_older_than(QUIET) && !has_failed {
+                self.fetch(source, &mut fetches).await;
+            }
+            fetches.has_succeeded && fetches.count > at_arrival
+        };
+        let is_foreign = timeout(MOST_WAIT, is_foreign).await.unwrap_or(false);
         if verifies_now() {
             return Some(true);
         }
@@ -146,7 +152,7 @@ impl TokenKeys {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::timeout;
+    use futures::future::join_all;
 
     use super::*;
 
@@ -164,7 +170,7 @@ mod tests {
     }
 
     /// Verifies a token that begins with the name of its key.
-    async fn verify(keys: &TokenKeys, issuer: &OneKey, token: &str) -> Option<bool> {
+    async fn verify(keys: &TokenKeys, issuer: &dyn KeySource, token: &str) -> Option<bool> {
         let signer = token.split('.').next().unwrap();
         keys.verify(issuer, &token.into(), |keys| keys.iter().any(|key| key == signer)).await
     }
@@ -184,6 +190,36 @@ mod tests {
         timeout(Duration::from_secs(10), keys.keep_fresh(&issuer, false)).await.unwrap_err();
         assert_eq!(issuer.0.lock().1, 3);
         assert_eq!(verify(&keys, &issuer, "new").await, Some(true));
+    }
+
+    /// Takes longer to respond than a caller waits.
+    #[derive(Debug)]
+    struct SlowIssuer;
+
+    #[async_trait]
+    impl KeySource for SlowIssuer {
+        async fn fetch(&self) -> Result<Vec<u8>, String> {
+            sleep(MOST_WAIT + Duration::from_secs(2)).await;
+            Ok(br#"{"keys":["new"]}"#.to_vec())
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn callers_do_not_queue_for_a_slow_issuer_and_its_keys_still_arrive() {
+        let (keys, began) = (TokenKeys::default(), Instant::now());
+        let answers = join_all((0..6).map(|_| verify(&keys, &SlowIssuer, "new"))).await;
+        assert_eq!((answers, began.elapsed()), (vec![None; 6], MOST_WAIT));
+
+        let retries = async {
+            while verify(&keys, &SlowIssuer, "new").await != Some(true) {
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            retried = timeout(4 * QUIET, retries) => retried.unwrap(),
+            () = keys.keep_fresh(&SlowIssuer, false) => unreachable!("it runs forever"),
+        }
     }
 
     #[tokio::test(start_paused = true)]
