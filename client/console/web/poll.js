@@ -42,7 +42,9 @@ export function usePoll(route, params = {}, interval = INTERVAL_MS) {
         else freshness.stale.delete(id);
         setState((old) => ({ route, data: error.passes && old.route === route ? old.data : null, time, error }));
       }
-      if (!paused && !abort.signal.aborted) timer = window.setTimeout(askIfSeen, interval);
+      // One stale poll marks the whole page as stale, so even a rare one is retried soon.
+      const delay = freshness.stale.has(id) ? Math.min(interval, INTERVAL_MS) : interval;
+      if (!paused && !abort.signal.aborted) timer = window.setTimeout(askIfSeen, delay);
     };
     const askIfSeen = () => {
       if (document.hidden) document.addEventListener('visibilitychange', askIfSeen, { once: true, signal: abort.signal });
