@@ -81,7 +81,7 @@ async fn renew(file: LoginFile) -> Result<OidcTokens> {
     if !tokens.is_due(SystemClock.now_ms()) {
         return Ok(tokens);
     }
-    let provider = OidcProvider::discover(&file.settings).await;
+    let provider = OidcProvider::discover(&file.settings).await.map_err(OidcError::during_renewal);
     let _renewing = RENEWING.lock().await;
     let renewed = async { provider?.renew(&tokens).await }.await;
     match renewed {

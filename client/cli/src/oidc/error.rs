@@ -31,6 +31,16 @@ impl OidcError {
     pub fn refusal(code: &str, description: &str) -> Self {
         Self::Refused { code: quoted(code), description: quoted(description) }
     }
+
+    /// Treats an unusable response as temporary. During a renewal, the settings are known to have
+    /// worked, so such a response is more likely the error page of a gateway than a mistake.
+    #[must_use]
+    pub fn during_renewal(self) -> Self {
+        match self {
+            Self::Unusable(why) => Self::Unavailable(why),
+            other => other,
+        }
+    }
 }
 
 /// Shortens a provider's text. Backticks go, because they mark the commands that we suggest.

@@ -79,7 +79,7 @@ impl OidcProvider {
             }
             None => format!("responded with {status}, and returned no OIDC discovery document"),
         };
-        Err(OidcError::Unusable(format!("{url} {why}: correct the issuer setting")))
+        Err(OidcError::Unusable(format!("{url} {why}: check the issuer setting")))
     }
 
     fn endpoint(&self, name: &str) -> Result<&str, OidcError> {
@@ -201,7 +201,7 @@ impl OidcProvider {
         if is_refusal(&renewed, &["invalid_scope", "invalid_request"]) {
             renewed = self.redeem(&grant).await;
         }
-        let (mut new, _) = renewed?;
+        let (mut new, _) = renewed.map_err(OidcError::during_renewal)?;
         new.refresh_token.get_or_insert_with(|| token.to_owned());
         Ok(new)
     }

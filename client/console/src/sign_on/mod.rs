@@ -191,7 +191,12 @@ impl SignOn {
         login.check_age(SystemClock.now_ms())?;
         // Nothing may fail between the rotation of the refresh token and its cookie.
         let key = self.key().await?;
-        let renewed = async { ApiResult::Ok(self.provider().await?.renew(&login.tokens).await?) };
+        let renewed = async {
+            // Only the provider's own refusal ends a login whose token is still valid.
+            let provider =
+                self.provider().await.map_err(|it| OidcError::Unavailable(it.message))?;
+            ApiResult::Ok(provider.renew(&login.tokens).await?)
+        };
         match (renewed.await, SystemClock.now_ms()) {
             (Ok(tokens), _) => login = SealedLogin { tokens, renewal_failure: None, ..login },
             (Err(error), now_ms)

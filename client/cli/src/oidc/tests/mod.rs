@@ -122,6 +122,16 @@ async fn an_endpoint_without_protection_is_never_used() {
 }
 
 #[tokio::test]
+async fn only_a_refusal_of_the_provider_makes_a_renewal_fail_for_good() {
+    let provider =
+        discovered(&[(403, json!("blocked")), (400, json!({ "error": "invalid_grant" }))]).await;
+    let of_gateway = provider.renew(&tokens(0)).await.unwrap_err();
+    assert!(matches!(of_gateway, OidcError::Unavailable(_)), "{of_gateway}");
+    let of_provider = provider.renew(&tokens(0)).await.unwrap_err();
+    assert!(matches!(of_provider, OidcError::Refused { .. }), "{of_provider}");
+}
+
+#[tokio::test]
 async fn a_silent_provider_is_given_up() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let issuer = format!("http://{}", listener.local_addr().unwrap());
