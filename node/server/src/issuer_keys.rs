@@ -10,7 +10,7 @@ use http::{Request, StatusCode, Uri};
 use rustls::ClientConfig;
 use tokio::time::timeout;
 use waymark_macros::async_impl;
-use waymark_node_broker::access::KeySource;
+use waymark_node_broker::access::{KeySource, parse_key_set};
 use waymark_node_config::AuthSection;
 use waymark_node_consensus::env::Compute;
 use waymark_node_consensus::{Consensus, Note};
@@ -58,7 +58,10 @@ impl IssuerKeys {
             let route = self.settings.oidc_jwks_url.parse().map(|url| self.proxy.route_to(&url));
             return Err(format!("no response within {WITHIN:?}{}", route.unwrap_or_default()));
         };
-        fetched.map_err(|error| error.to_string())
+        let document = fetched.map_err(|error| error.to_string())?;
+        // A document without keys must show in health, like any other failure.
+        parse_key_set(&document)?;
+        Ok(document)
     }
 
     async fn get(&self) -> Fallible<Vec<u8>> {

@@ -30,6 +30,16 @@ pub trait KeySource: Debug + Send + Sync + 'static {
     async fn fetch(&self) -> Result<Vec<u8>, String>;
 }
 
+/// Returns the keys in a JSON Web Key Set.
+///
+/// # Errors
+/// If the document has no keys.
+pub fn parse_key_set(document: &[u8]) -> Result<Vec<Value>, String> {
+    let set: Value = serde_json::from_slice(document).unwrap_or_default();
+    let keys = set["keys"].as_array().filter(|keys| !keys.is_empty()).cloned();
+    keys.ok_or_else(|| "the document is not a JSON Web Key Set: use the issuer's jwks_uri".into())
+}
+
 #[derive(Debug, Default)]
 pub(super) struct TokenKeys {
     /// The members of the key set that was fetched last.
@@ -125,11 +135,7 @@ impl TokenKeys {
         fetches.count += 1;
         fetches.last_began = Some(Instant::now());
         (fetches.is_current, fetches.has_succeeded) = (false, false);
-        let fetched = source.fetch().await.and_then(|document| {
-            let set: Value = serde_json::from_slice(&document).unwrap_or_default();
-            let keys = set["keys"].as_array().filter(|keys| !keys.is_empty()).cloned();
-            keys.ok_or_else(|| "the document is not a JSON Web Key Set".to_owned())
-        });
+        let fetched = source.fetch().await.and_then(|document| parse_key_set(&document));
         match fetched {
             Ok(keys) => {
                 *self.keys.lock() = keys.into();

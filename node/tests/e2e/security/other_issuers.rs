@@ -115,6 +115,9 @@ async fn a_token_with_a_new_key_waits_through_a_failed_read_of_the_keys_from_the
     let publish = async {
         logs(&cluster, "cannot fetch the keys").await;
         assert!(has_note().await);
+        fs::write(&keys, r#"{"issuer":"a discovery document"}"#).unwrap();
+        logs(&cluster, "not a JSON Web Key Set").await;
+        assert!(has_note().await);
         log_in("old", old.token(of_admin("azp"))).await.unwrap();
         fs::write(&keys, new.key_set()).unwrap();
     };
