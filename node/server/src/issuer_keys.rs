@@ -75,7 +75,9 @@ impl IssuerKeys {
         let dialer = HttpDialer::new(Arc::clone(&self.dial), tls, self.proxy.clone());
         let opened = dialer.open(&url).await;
         let mut connection = opened.map_err(|error| match TlsError::within(&error) {
-            Some(_) => format!("{error}; set auth.oidc_ca_file to the issuer's CAs"),
+            Some(tls) => {
+                format!("{}; set auth.oidc_ca_file to the issuer's CAs", tls.of_other_server())
+            }
             None => error.to_string(),
         })?;
         match connection.fetch(Request::get(url).body(Bytes::new())?, MOST_BYTES).await? {

@@ -57,6 +57,13 @@ impl TlsError {
         self.message == NO_TLS
     }
 
+    /// Returns the cause alone, worded for a server that is not a node, such as an object store.
+    /// The usual advice is left out, because it concerns the cluster's own certificates.
+    #[must_use]
+    pub fn of_other_server(&self) -> String {
+        self.message.split(": ").next().unwrap_or_default().replace("the node's", "its")
+    }
+
     /// Explains the error of a handshake. An error of the network stays as it is.
     #[must_use]
     pub fn explain(error: io::Error, side: Side) -> io::Error {
@@ -228,6 +235,13 @@ mod tests {
     use rustls::PeerIncompatible;
 
     use super::*;
+
+    #[test]
+    fn another_server_is_not_called_a_node_and_gets_no_advice_for_nodes() {
+        let error = TlsError::of("the node's certificate", &CertificateError::UnknownIssuer.into());
+        let cause = "its certificate was not issued by a CA that is trusted here";
+        assert_eq!(error.of_other_server(), cause);
+    }
 
     #[test]
     fn an_error_without_a_sentence_of_its_own_is_spelled_out() {

@@ -66,7 +66,7 @@ async fn exchange(
     let dialer = HttpDialer::new(Arc::new(TcpDial), tls, settings.proxy.clone());
     let mut connection =
         dialer.open(&url).await.map_err(|error| match TlsError::within(&error) {
-            Some(_) => format!("{error}; {CA_SETTINGS}"),
+            Some(tls) => format!("{}; {CA_SETTINGS}", tls.of_other_server()),
             None => error.to_string(),
         })?;
     let mut request = Request::get(url).header(header::ACCEPT, "application/json");

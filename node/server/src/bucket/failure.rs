@@ -104,11 +104,7 @@ impl ExchangeCause {
         }
         match TlsError::within(error) {
             Some(tls) if tls.is_plaintext_answer() => Self::NoTls,
-            // The sentence is about a node, and ends with a cure for nodes.
-            Some(tls) => {
-                let cause = tls.message().split(": ").next().unwrap_or_default();
-                Self::Untrusted(cause.replace("the node's", "its"))
-            }
+            Some(tls) => Self::Untrusted(tls.of_other_server()),
             None => Self::Unreachable(error.to_string()),
         }
     }

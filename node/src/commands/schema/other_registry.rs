@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 use waymark_client::cli::{Exit, Failure, HostCommand};
 use waymark_proto::http_client::{HttpConnection, HttpDialer, ProxyError};
+use waymark_proto::tls::TlsError;
 
 const UNPAIRED: &str = "the source registry is also a Waymark registry. If both accept \
     registrations, as after a disaster, they assign the same ids and versions to different \
@@ -93,6 +94,14 @@ impl OtherRegistry {
         }
         let (status, body) = answered.map_err(|why| match ProxyError::within(&why) {
             Some(_) => HostCommand::failure(Exit::Unreachable, why.to_string()),
+            None if let Some(tls) = TlsError::within(&why) => failed(
+                Exit::Unreachable,
+                format!(
+                    "{}. Check the URL, whether it should use http or https, and ssl.ca.location \
+                     in the file for --from-profile",
+                    tls.of_other_server()
+                ),
+            ),
             None => failed(
                 Exit::Unreachable,
                 format!("{why}. Check the URL, and whether it should use http or https"),
