@@ -113,7 +113,7 @@ async fn records_are_reported_as_lost_when_the_log_has_become_empty() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reset_covers_the_partitions_without_a_commit_and_a_short_undo_leaves_them_alone() {
+async fn partitions_without_a_commit_move_only_with_their_topic_or_a_long_undo() {
     let cluster = ten_records().await;
     cluster.run("topic create wide --partitions 3");
     cluster.run("offsets commit reader wide --partition 0 --to 0");
@@ -121,8 +121,8 @@ async fn a_reset_covers_the_partitions_without_a_commit_and_a_short_undo_leaves_
         let plan = cluster.run(&format!("group {command} --dry-run --output json"));
         serde_json::from_str::<Value>(&plan).unwrap()["moves"].as_array().unwrap().len()
     };
-    assert_eq!(moves("reset reader --to earliest"), 3);
-    assert_eq!(moves("reset reader --shift 1"), 1);
+    assert_eq!(moves("reset reader --to earliest"), 1);
+    assert_eq!(moves("reset reader --topic wide --to earliest"), 3);
     assert_eq!(moves("undo reader --to 1h"), 3);
     assert_eq!(moves("undo reader --to 0s"), 1);
 }

@@ -158,13 +158,9 @@ impl Api {
         all.extend(members.iter().flat_map(|member| &member.assigned).map(|held| held.at));
 
         let mut named = Vec::with_capacity(all.len());
-        for &at in &all {
+        for at in all {
             let id = NamedTopic { name: None, id: Some(at.topic) };
             named.push((self.admin().topic(&id).await?, at));
-        }
-        // Without an offset, there is nothing to shift.
-        if given.to() != v1::ResetTo::Shift {
-            named.extend(other_partitions(named.iter().map(|(topic, _)| topic), &all));
         }
         Ok(named)
     }
