@@ -23,7 +23,12 @@ pub(super) fn check(config: &Config) -> Result<(), CommandFailure> {
         Some(why) if Path::new(&config.node.data).join("journal").exists() => {
             tracing::warn!("{why}")
         }
-        Some(why) => return Err(CommandFailure(why)),
+        Some(why) => {
+            return Err(CommandFailure(format!(
+                "{why}. The defaults adapt to the volume only if the configuration does not set \
+                 them, so remove these two settings if you copied them from --print-defaults"
+            )));
+        }
         None if volume.0 / 4 < StoreSection::default().min_free_bytes.0 => tracing::info!(
             volume_mib = volume.0 >> 20,
             store.min_free_bytes = %config.store.min_free_bytes,
