@@ -1,7 +1,9 @@
 """Subscriptions, queues and atomic batches, against a scripted node."""
 
+import dataclasses
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from grpc import StatusCode
@@ -320,6 +322,26 @@ def test_a_forgotten_record_holds_up_a_stop_only_briefly(
         for _ in orders:
             orders.stop()
     assert node.streams[0].next_request() is None
+
+
+def test_leaving_does_not_wait_for_the_idle_thread_that_took_a_record(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.append(["a"])
+    with ThreadPoolExecutor(1) as pool, app.subscribe("orders", group="billing") as orders:
+        records = iter(orders)
+        assert pool.submit(next, records).result().value == b"a"
+    assert node.streams[0].next_request() is None
+
+
+def test_a_changed_copy_of_a_record_can_be_acknowledged(app: waymark.App, node: ScriptedNode) -> None:
+    node.first_records.extend([["order"], ["job"]])
+    with app.subscribe("orders", group="billing") as orders:
+        order = dataclasses.replace(next(iter(orders)), value=b"decoded")
+        assert dataclasses.asdict(order)["value"] == b"decoded"
+        order.ack()
+    assert node.streams[0].next_request().acks == ["order"]
+    with app.work("jobs", group="workers") as jobs:
+        dataclasses.replace(next(iter(jobs)), value=b"decoded").accept()
+    assert node.streams[1].next_request().outcomes == Outcomes(accept=["job"])
 
 
 def test_closing_the_app_makes_its_members_leave(app: waymark.App, node: ScriptedNode) -> None:

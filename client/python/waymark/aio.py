@@ -9,10 +9,10 @@ import inspect
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from concurrent.futures import Future
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from types import TracebackType
-from typing import Any, Self, cast, overload
+from typing import Any, Self, overload
 
 from . import app, queue, subscription
 from .admin import Lag, TopicConfig
@@ -68,25 +68,23 @@ class Job(Message):
 
     # Its failed deliveries plus one.
     delivery_count: int
+    _blocking: queue.Job = field(repr=False, compare=False)
 
     def accept(self) -> asyncio.Future[bool]:
         """The job is done."""
-        return asyncio.wrap_future(self._job().accept())
+        return asyncio.wrap_future(self._blocking.accept())
 
     def release(self, error: BaseException | str | None = None) -> asyncio.Future[bool]:
         """This delivery has failed, and the job comes again. If it is given up, its dead letter shows the error."""
-        return asyncio.wrap_future(self._job().release(error))
+        return asyncio.wrap_future(self._blocking.release(error))
 
     def reject(self, error: BaseException | str | None = None) -> asyncio.Future[bool]:
         """No delivery can succeed, so the job is given up. Its dead letter shows the error."""
-        return asyncio.wrap_future(self._job().reject(error))
+        return asyncio.wrap_future(self._blocking.reject(error))
 
     def renew(self) -> None:
         """Restarts the time limits of the job."""
-        self._job().renew()
-
-    def _job(self) -> queue.Job:
-        return cast(queue.Job, self.__dict__["_blocking"])
+        self._blocking.renew()
 
 
 def _job_of(job: queue.Job) -> Job:

@@ -99,7 +99,9 @@ class Member:
         drain_seconds = (timeout or DRAIN_SECONDS) if self._is_draining and not has_failed else -math.inf
 
         def is_awaited(hold: Hold) -> bool:
-            if hold.owner is not None:
+            # The thread that took a record from a loop may be an idle thread of a pool, so only a
+            # handler's record is known to be worked on.
+            if hold.owner == caller or (hold.owner is not None and hold not in self._in_hand):
                 return hold.owner != caller
             return not hold.is_dropped and time.monotonic() < max(began, hold.since) + drain_seconds
 

@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator
 from concurrent.futures import Future
-from dataclasses import dataclass
-from typing import ClassVar
+from dataclasses import dataclass, field
 
 from .holds import Hold
 from .member import Member
@@ -28,9 +27,9 @@ class Job(Message):
 
     # Its failed deliveries plus one.
     delivery_count: int
-    # Each instance has its own. They are no fields, so that a job compares and prints as its record.
-    _stream: ClassVar[Stream]
-    _hold: ClassVar[Hold]
+    # These are fields, so that `dataclasses.replace` keeps them.
+    _stream: Stream = field(repr=False, compare=False)
+    _hold: Hold = field(repr=False, compare=False)
 
     def accept(self) -> Future[bool]:
         """The job is done."""

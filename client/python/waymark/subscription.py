@@ -2,8 +2,7 @@
 
 import time
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
-from typing import ClassVar
+from dataclasses import dataclass, field
 
 from .connection import Connection, Deadline
 from .errors import OutcomeUnknown, WaymarkError
@@ -21,10 +20,13 @@ BATCH_BYTES = 1 << 20
 class Delivery(Message):
     """A record of a subscription."""
 
-    # Each instance has its own. They are no fields, so that a delivery compares and prints as its record.
-    _stream: ClassVar[Stream]
-    _hold: ClassVar[Hold]
-    _is_atomic: ClassVar[bool]
+    # A field, so that `dataclasses.replace` keeps it, and a function, so that `asdict` does not copy the stream.
+    _source: Callable[[], tuple[Stream, Hold]] = field(repr=False, compare=False)
+    _is_atomic: bool = field(repr=False, compare=False)
+
+    @property
+    def _hold(self) -> Hold:
+        return self._source()[1]
 
     @property
     def delivery_count(self) -> int:
@@ -34,17 +36,20 @@ class Delivery(Message):
     def ack(self) -> bool:
         """Says that the record is done. Any thread may call it, in any order. False: it can no longer be sent."""
         self._refuse_writer()
-        self._stream.needs_ok = True
-        return self._stream.ack(self._hold)
+        stream, hold = self._source()
+        stream.needs_ok = True
+        return stream.ack(hold)
 
     def nack(self) -> None:
         """Hands the record back. It comes again after a back-off, and its partition waits for it."""
         self._refuse_writer()
-        self._stream.nack(self._hold)
+        stream, hold = self._source()
+        stream.nack(hold)
 
     def renew(self) -> None:
         """Restarts the time limits of the record."""
-        self._stream.renew(self._hold)
+        stream, hold = self._source()
+        stream.renew(hold)
 
     def _refuse_writer(self) -> None:
         if self._is_atomic:
@@ -119,7 +124,7 @@ class Subscription(Member):
         return super()._take(most_bytes, owner)
 
     def _item(self, stream: Stream, hold: Hold) -> Delivery:
-        return decode(Delivery, hold.delivery, _stream=stream, _hold=hold, _is_atomic=self._writer is not None)
+        return decode(Delivery, hold.delivery, _source=lambda: (stream, hold), _is_atomic=self._writer is not None)
 
     def _batch(self, stream: Stream, taken: list[Hold]) -> Batch:
         batch = Batch([self._item(stream, hold) for hold in taken])
