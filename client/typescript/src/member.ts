@@ -256,7 +256,8 @@ export abstract class Member implements AsyncDisposable {
     try {
       if (graceMs > 0) await changes.until(holdsNone((hold) => hold.isAttended), performance.now() + graceMs);
       const began = performance.now();
-      const isDue = (hold: Hold) => hold.isAttended || performance.now() < Math.max(began, hold.since) + DRAIN_MS;
+      // The record in a loop's hand gets no more time, because the caller may be the body of that loop.
+      const isDue = (hold: Hold) => performance.now() < Math.max(began, hold.since) + DRAIN_MS;
       const isFinished = holdsNone((hold) => this.#isDraining && !hold.isDropped && isDue(hold));
       while (!(await changes.until(isFinished, performance.now() + LONGEST_PAUSE_MS)));
       const end = await stream?.finish();

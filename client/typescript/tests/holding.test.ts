@@ -135,6 +135,19 @@ test('a timeout ends that wait, and a late acknowledgement is reported', async (
   await until(() => warned.some((text) => /cannot acknowledge offset 0.*has left its group/.test(text)));
 });
 
+test('after stop, the body of a loop that closes does not wait for itself for ever', { timeout: 15_000 }, async (t) => {
+  const { node, app } = await start(t);
+  node.firstRecords.push(['a']);
+  const orders = await app.subscribe('orders', { group });
+  await stepper(orders)();
+  orders.stop();
+  const closed = orders.close();
+  const now = performance.now.bind(performance);
+  t.mock.method(performance, 'now', () => now() + 21_000);
+  await closed;
+  assert.deepEqual(node.streams[0]!.acks(), []);
+});
+
 test('closing the application makes its members leave', async (t) => {
   const { node, app } = await start(t);
   node.firstRecords.push(['a']);
