@@ -85,6 +85,26 @@ pub(super) async fn shared_topics(
     Ok(promoted.iter().filter_map(shared).collect())
 }
 
+async fn active_features(cluster: &SeenCluster<'_>) -> Result<Vec<String>> {
+    let upgrade =
+        cluster.admin().describe_upgrade().await.map_err(|error| cluster.failed(error))?;
+    let active = upgrade.features.into_iter().filter(|feature| feature.active);
+    Ok(active.map(|feature| feature.name).collect())
+}
+
+/// Refuses a change of roles after which nothing could be copied, because `old` lacks a feature of
+/// `new`.
+pub(super) async fn check_can_follow(old: &SeenCluster<'_>, new: &SeenCluster<'_>) -> Result<()> {
+    let (of_old, of_new) = (active_features(old).await?, active_features(new).await?);
+    of_new.iter().find(|feature| !of_old.contains(feature)).map_or(Ok(()), |feature| {
+        let (old, new) = (old.name(), new.name());
+        Err(refused(format_args!(
+            "{new} has the feature {feature}, and {old} lacks it, so {old} could not become the \
+             standby: upgrade {old}, and run `waymark cluster upgrade --finish` there"
+        )))
+    })
+}
+
 /// Makes the fenced cluster the standby of `new`, in one entry.
 pub(super) async fn become_standby(
     old: &mut SeenCluster<'_>,
@@ -172,6 +192,7 @@ impl ClusterPair {
                 Box::pin(self.save_topics(&mirror, &old, &new, folder, &mut outcome)).await?;
             outcome.is_standby = replaces || deleted.is_empty();
             if outcome.is_standby {
+                Box::pin(check_can_follow(&old, &new)).await?;
                 let copies =
                     Box::pin(Replacements::prepare(&mirror, local_settings, folder)).await?;
                 become_standby(&mut old, &new, &self.options.name, adopted, deleted).await?;

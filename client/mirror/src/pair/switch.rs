@@ -8,29 +8,10 @@ use waymark_proto::v1::{PairRole, PairStep};
 
 use super::hand_over::{HandOver, SwitchPlan};
 use super::members::{SeenCluster, roles_text, until};
-use super::rejoin::{become_standby, shared_topics};
+use super::rejoin::{become_standby, check_can_follow, shared_topics};
 use super::{ClusterPair, refused};
 use crate::error::{MirrorError, Result};
 use crate::offset_rounds::OffsetRounds;
-
-async fn active_features(cluster: &SeenCluster<'_>) -> Result<Vec<String>> {
-    let upgrade =
-        cluster.admin().describe_upgrade().await.map_err(|error| cluster.failed(error))?;
-    let active = upgrade.features.into_iter().filter(|feature| feature.active);
-    Ok(active.map(|feature| feature.name).collect())
-}
-
-/// Refuses a switch after which nothing could be copied, because `old` lacks a feature of `new`.
-async fn check_can_follow(old: &SeenCluster<'_>, new: &SeenCluster<'_>) -> Result<()> {
-    let (of_old, of_new) = (active_features(old).await?, active_features(new).await?);
-    of_new.iter().find(|feature| !of_old.contains(feature)).map_or(Ok(()), |feature| {
-        let (old, new) = (old.name(), new.name());
-        Err(refused(format_args!(
-            "{new} has the feature {feature}, and {old} lacks it, so {old} could not become the \
-             standby: upgrade {old}, and run `waymark cluster upgrade --finish` there"
-        )))
-    })
-}
 
 impl ClusterPair {
     /// Makes a cluster the main one, and its peer the standby. Goes on where an earlier call has
