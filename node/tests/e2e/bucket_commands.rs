@@ -75,7 +75,8 @@ async fn lose_and_force_the_claim(cluster: &Cluster, claim: &Path) {
         let (code, output) = check(cluster);
         // The catalog's leader may have overwritten the file before it has read it.
         let is_lost = (0..3).all(|node| output["nodes"][node]["has_claim"] == false);
-        if code == Some(UNHEALTHY) && is_lost { Ok(()) } else { Err(output) }
+        let is_kept = fs::read_to_string(claim).is_ok_and(|marker| marker == "1000000");
+        if code == Some(UNHEALTHY) && is_lost && is_kept { Ok(()) } else { Err(output) }
     })
     .await;
     assert!(cluster.run("cluster bucket claim").contains("--accept-loss"));
