@@ -135,7 +135,7 @@ test('a timeout ends that wait, and a late acknowledgement is reported', async (
   await until(() => warned.some((text) => /cannot acknowledge offset 0.*has left its group/.test(text)));
 });
 
-test('after stop, the body of a loop that closes does not wait for itself for ever', { timeout: 15_000 }, async (t) => {
+test('after stop, the body of a loop that closes stops waiting for its own record', { timeout: 15_000 }, async (t) => {
   const { node, app } = await start(t);
   node.firstRecords.push(['a']);
   const orders = await app.subscribe('orders', { group });
