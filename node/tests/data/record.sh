@@ -19,8 +19,12 @@ cluster = { shards_per_node = 1 }
 journal = { file_bytes = "1 MiB", flush_bytes = "256 KiB" }
 broker = { entry_bytes = "128 KiB" }
 END
-# The first release has no references to journal files.
-[ "$version" = 0.1.0 ] || echo 'store = { refer_bytes = "4 KiB" }' >>node.toml
+# The low limits make a node write references to journal files and row files even for so little data, if its release has them.
+case $version in
+    0.1.0) ;;
+    0.[2-5].0) echo 'store = { refer_bytes = "4 KiB" }' >>node.toml ;;
+    *) echo 'store = { refer_bytes = "4 KiB", row_file_bytes = "0 B" }' >>node.toml ;;
+esac
 start() {
     "$program" node --config node.toml 2>>node.log &
     node=$!
