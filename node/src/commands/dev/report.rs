@@ -185,7 +185,8 @@ fn for_kafka(cluster: &LocalCluster, admin: &Path) -> String {
         cluster.nodes.first().map(|node| (&*node.kafka, node.sasl.as_deref())).unwrap_or_default();
     let settings = |name: &str| {
         let text = read_text_file(&admin.join(name)).unwrap_or_default();
-        let lines: Vec<&str> = text.lines().collect();
+        // The file's comment is about the file, and would be pasted along with the settings.
+        let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         format!(
             "in {}:\n\n  bootstrap.servers={kafka}\n  {}",
             admin.join(name).display(),
