@@ -87,8 +87,13 @@ pub(crate) async fn copies_while_the_cluster_grows(programs: Vec<(ClientProgram,
     assert!(run.failures.is_empty(), "inputs have failed: {:#?}", run.failures);
     assert_eq!(inputs.len(), run.next_input as usize, "an input is missing");
     assert!(run.copies.iter().all(|copy| copy.restarts == 0), "a program has failed");
-    let led = led_partitions(&client).await;
-    assert!(led.len() == NODES && led.values().all(|count| (3..=5).contains(count)), "{led:?}");
+    // The layout is settled once the preferred leaders are chosen. They take over seconds later.
+    eventually("each node leads its share of the partitions", async || {
+        let led = led_partitions(&client).await;
+        let is_even = led.len() == NODES && led.values().all(|count| (3..=5).contains(count));
+        if is_even { Ok(()) } else { Err(led) }
+    })
+    .await;
     let tiers = client.admin().describe_tiers(TOPIC).await.unwrap();
     assert!(tiers.iter().all(|partition| partition.offloaded_bytes > 0), "{tiers:?}");
     run.cluster.run(&format!("cluster health --wait {}s", PATIENCE.as_secs()));
