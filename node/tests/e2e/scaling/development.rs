@@ -4,6 +4,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::cluster::eventually;
 use crate::resources::{Turn, only_development_cluster};
 use crate::restarts::free_base_port;
 use crate::running::Running;
@@ -52,6 +53,12 @@ impl DevelopmentData {
             assert!(status.success(), "{words}: {status}: {lines:?}");
             lines.concat()
         };
+        // A new node serves clients before it can take replicas, which some of the commands need.
+        eventually("no node is joining", async || {
+            let nodes = call("cluster describe").await;
+            if nodes.contains("joining") { Err(nodes) } else { Ok(()) }
+        })
+        .await;
         call(command).await;
         let described = call("cluster describe --output json").await;
         cluster.signal(Signal::TERM);
