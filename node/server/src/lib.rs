@@ -4,6 +4,7 @@
 
 mod address_check;
 mod bucket;
+mod grpc_server;
 mod health;
 mod issuer_keys;
 mod listener;

@@ -19,11 +19,11 @@ use tower::layer::layer_fn;
 use tower::util::MapRequestLayer;
 use waymark_node_budget::{Budget, HttpConnection, HttpParts, HttpRoutes, Socket};
 use waymark_node_grpc::{ClientPolicy, CountRequests, GrpcSocket};
-use waymark_proto::transport::{Accept, Purpose, TlsPeer, server};
+use waymark_proto::transport::{Accept, TlsPeer};
 
 use super::message_chunks::MessageChunks;
 use super::peer_check::{PeerCheck, refusal};
-use super::{Incoming, NodeError};
+use super::{Incoming, NodeError, grpc_server};
 
 /// The connections of one listener, and what they must pass.
 pub(super) struct Arrivals {
@@ -78,8 +78,7 @@ impl Listener {
             GrpcSocket::new(socket)
         });
         let closing = CancellationToken::new();
-        let serving = server(Purpose::Client).max_concurrent_streams(most_streams);
-        let serving = serving
+        let serving = grpc_server::for_clients(most_streams)
             .layer(MapRequestLayer::new(in_chunks))
             .layer(layer_fn(CountRequests))
             .add_routes(routes);
@@ -101,7 +100,7 @@ impl Listener {
         });
         let (closing, check) =
             (CancellationToken::new(), move |service| PeerCheck { service, requires_tls });
-        let serving = server(Purpose::Peer)
+        let serving = grpc_server::for_peers()
             .layer(MapRequestLayer::new(in_chunks))
             .layer(layer_fn(check))
             .add_routes(routes);
