@@ -70,7 +70,7 @@ async fn the_data_directory_of_every_release_opens_whole() {
     let mut archives: Vec<_> =
         folder.read_dir().unwrap().map(|file| file.unwrap().path()).collect();
     archives.retain(|path| path.extension().is_some_and(|extension| extension == "gz"));
-    assert!(archives.len() >= 5, "{archives:?}");
+    assert!(archives.len() >= 6, "{archives:?}");
     for archive in archives {
         println!("{}", archive.display());
         opens_whole(&archive).await;

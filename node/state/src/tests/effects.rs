@@ -19,13 +19,14 @@ use crate::feature::Features;
 use crate::reply::Effect;
 use crate::shard::{EntryAt, ShardState};
 
-/// The entries and effects recorded with the releases 0.1.0 to 0.5.0.
-const RELEASES: [&str; 5] = [
+/// The entries and effects recorded with the releases 0.1.0 to 0.6.0.
+const RELEASES: [&str; 6] = [
     include_str!("data/entries-1.txt"),
     include_str!("data/entries-2.txt"),
     include_str!("data/entries-3.txt"),
     include_str!("data/entries-4.txt"),
     include_str!("data/entries-5.txt"),
+    include_str!("data/entries-6.txt"),
 ];
 
 struct Recorded {
